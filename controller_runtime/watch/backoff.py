@@ -11,6 +11,8 @@ FAILED = Doubling(first=0.8, longest=30.0)
 HEALTHY_SECONDS = 120.0
 ABSENT = Doubling(first=1.0, longest=10.0)
 """An API server that has just started refuses everybody until it has read its roles, for a second at most."""
+RESUME_SECONDS = 0.1
+"""The pause after a watch that delivered changes until it was cut; stretched by up to as much again, and never doubled."""
 LONGEST_WISH_SECONDS = 60.0
 """Upper limit for what a server's `Retry-After` adds: no watch waits for longer on a server's word."""
 
@@ -28,6 +30,14 @@ class WatchBackoff:
         self._rng = rng
         self._last_end = float("-inf")
         self._failures: Counter[tuple[Fault, bool]] = Counter()
+
+    def resume_delay(self) -> float:
+        """Seconds to wait after a watch that made progress and was cut.
+
+        A busy API server closes every watch whose buffer is full. The longer the client stays away, the more there is to catch up with, and
+        the sooner the next watch is closed too (trap 15).
+        """
+        return RESUME_SECONDS * (1.0 + self._rng.random())
 
     def delay(self, fault: Fault, *, at_least: float | None = None) -> float:
         """Seconds to wait now; a server's `Retry-After` is a minimum, up to a minute."""

@@ -209,6 +209,8 @@ class Reflector(Generic[Decoded]):
         self._lines: deque[bytes] = deque()
         self._splitter = LineSplitter()
         self._opened = 0.0
+        self._opened_version = ""
+        self._has_advanced = False
         self._deadline = 0.0
         self._stall = float("inf")
         self._bookmarked = False
@@ -236,8 +238,7 @@ class Reflector(Generic[Decoded]):
                 for effect in effects:
                     match effect:
                         case Apply():
-                            assert self._current is not None
-                            self._sink.apply(*self._current)
+                            self._apply()
                         case Stage():
                             await self._stage()
                         case Begin():
@@ -287,6 +288,7 @@ class Reflector(Generic[Decoded]):
     async def _open(self, wish: OpenStream) -> Input | None:
         """Open a watch; None if it is open and its events come next."""
         self._close()
+        self._opened_version, self._has_advanced = wish.version, False
         self.counts["watch"] += 1
         seconds = self._rng.randint(SHORTEST_WATCH, LONGEST_WATCH)
         query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
@@ -384,6 +386,13 @@ class Reflector(Generic[Decoded]):
         self._current = (event.type, item)
         return Item(item.metadata.resource_version)
 
+    def _apply(self) -> None:
+        """Put the event's object into the cache. An event that is only repeated does not advance the watch."""
+        assert self._current is not None
+        kind, item = self._current
+        self._has_advanced = item.metadata.resource_version not in ("", self._opened_version)
+        self._sink.apply(kind, item)
+
     async def _stage(self) -> None:
         """Put what came into the new list: one event's object, or a page's."""
         items, self._items = self._items, None
@@ -406,8 +415,11 @@ class Reflector(Generic[Decoded]):
 
     async def _pause(self, fault: Fault) -> None:
         self._close()
-        seconds = self._backoff.delay(fault, at_least=self._retry_after)
-        self._retry_after = None
+        if fault is Fault.CUT and self._has_advanced:
+            seconds = self._backoff.resume_delay()
+        else:
+            seconds = self._backoff.delay(fault, at_least=self._retry_after)
+        self._retry_after, self._has_advanced = None, False
         await self._clock.sleep(seconds)
 
     def _progress(self) -> None:

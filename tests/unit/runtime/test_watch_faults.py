@@ -49,6 +49,40 @@ async def test_even_one_event_before_each_end_makes_no_hot_loop() -> None:
         assert len(server.requests) < 8
 
 
+@pytest.mark.parametrize("lasts", [0.3, 0.9, 60.0])
+@pytest.mark.parametrize("broken", [False, True])
+async def test_watches_that_deliver_changes_until_they_are_cut_are_resumed_without_backoff(
+    lasts: float, broken: bool
+) -> None:
+    """Trap 15: a busy API server closes watches that fall behind, and a proxy may reset each after a minute."""
+    server = ModelServer()
+    async with watching(server) as informer:
+        server.put("a")
+        for size in range(20):
+            server.cut(broken=broken)
+            server.put("a", size=size)
+            await asyncio.sleep(0.25)
+            assert same(informer, server)
+            await asyncio.sleep(lasts - 0.25)
+        assert informer.counts["list"] == 1
+
+
+@pytest.mark.parametrize(("kind", "most"), [("MODIFIED", 100), ("BOOKMARK", 7)])
+async def test_a_new_version_before_each_end_makes_no_hot_loop(kind: str, most: int) -> None:
+    """Trap 15: at most ten watches a second, and bookmarks alone do not end the backoff."""
+    server = ModelServer()
+
+    def one_event(line: Line) -> None:
+        line.send({"type": kind, "object": server.put("a")})
+        line.end()
+
+    async with watching(server):
+        server.on_watch.extend([one_event] * 1000)
+        server.cut()
+        await asyncio.sleep(10)
+        assert 2 < len(server.requests) <= most
+
+
 async def test_the_backoff_grows_to_thirty_seconds_and_forgets_after_two_healthy_minutes() -> None:
     server = ModelServer()
     server.put("a")
