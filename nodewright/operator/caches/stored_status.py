@@ -26,6 +26,9 @@ class PublishedStatus(Mapping[str, Any]):
             found = self._decoded[key] = nesting.decode(self._parts()[key])
         return found
 
+    def __contains__(self, key: object) -> bool:
+        return key in self._parts()
+
     def __iter__(self) -> Iterator[str]:
         return iter(self._parts())
 

@@ -42,6 +42,8 @@ from nodewright.workloads.claims import package_label
 
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
+RESERVED_NODES: Final = 8
+"""So many more are written at once while nodes wait to be given back."""
 WAIT_SECONDS: Final = 0.5
 """How long a pass waits for its own writes."""
 FENCED_SECONDS: Final = 1.0
@@ -105,7 +107,7 @@ class Executor:
             plan_again=lambda name: enqueue(name, trigger="status"),
             progress_seconds=progress_seconds,
         )
-        self._pool = WritePool(PARALLEL_NODES)
+        self._pool = WritePool(PARALLEL_NODES, reserve=RESERVED_NODES)
         self._memories: dict[str, WriteMemory] = {}
 
     def start(self, group: TaskGroup) -> None:

@@ -34,6 +34,8 @@ SHORTEST: Final = 1.0
 """Seconds between two writes of one CR's status."""
 BYTES_PER_SECOND: Final = 128 * 1024
 """A big status is written less often: its size divided by this."""
+TRUNCATED_SECONDS: Final = 7.0
+"""A truncated status keeps the pace of the largest whole one: however little is left of it, it is built from all nodes."""
 LISTED_WHOLE: Final = 100
 """Nodes. A longer list is logged whole when it is new, and then by what changes: whole, a rollout to thousands would log gigabytes."""
 FLUSH_SECONDS: Final = 3.0
@@ -69,6 +71,7 @@ class _Lane:
     """When a draft was last written that did not wait for the pace."""
     not_before: float = float("-inf")
     failures: int = 0
+    is_truncated: bool = False
     fruitless: bytes = b""
     """A patch that the server took and that changed nothing: not sent again for a while (trap 39)."""
     fruitless_until: float = float("-inf")
@@ -160,7 +163,8 @@ class StatusWriter:
         size = memoryview(offer.source.status).nbytes
         if offer.draft.at_once:
             return max(lane.last_hurry + SHORTEST, lane.not_before)
-        pause = SHORTEST if offer.changed else max(self._progress_seconds, size / BYTES_PER_SECOND)
+        by_size = max(size / BYTES_PER_SECOND, TRUNCATED_SECONDS if lane.is_truncated else 0.0)
+        pause = SHORTEST if offer.changed else max(self._progress_seconds, by_size)
         return max(lane.last_write + pause, lane.not_before)
 
     async def _write(self, name: str, lane: _Lane) -> None:
@@ -204,7 +208,8 @@ class StatusWriter:
     async def _publish(self, name: str, lane: _Lane, current: NodeWrightObject, draft: StatusDraft) -> None:
         small = draft.least is not None and anyio.current_time() < lane.least_until
         status = draft.least() if draft.least is not None and small else draft.build()
-        whole = draft.whole if _is_truncated(status) else None
+        lane.is_truncated = _is_truncated(status)
+        whole = draft.whole if lane.is_truncated else None
         self._published(name, status if whole is None else {**whole(), "conditions": status["conditions"]})
         _tell(name, lane, draft.long_lists())
         before = nesting.decode(current.status)

@@ -54,11 +54,13 @@ class PassWrites:
 class WritePool:
     """Runs works with a limit: the most urgent first, and of one urgency in the order in which they came.
 
+    For nodes that are given back `reserve` more may run, so that they need not wait for slow writes that began before.
     `Work` must not raise but for cancellation.
     """
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, *, reserve: int = 0) -> None:
         self._limit = limit
+        self._reserve = reserve
         self._active = 0
         self._waiting: tuple[deque[tuple[int, tracing.Context, Work]], ...] = tuple(deque() for _ in Urgency)
         self._numbers = itertools.count()
@@ -81,9 +83,13 @@ class WritePool:
         if self._group is None:
             raise RuntimeError("the write pool does not run: writes happen only while leading")
         self._waiting[urgency].append((next(self._numbers), tracing.get_current(), work))
-        if self._active < self._limit:
+        if self._active < self._room():
             self._active += 1
             self._group.start_soon(self._run)
+
+    def _room(self) -> int:
+        """How many works may run now."""
+        return self._limit + (self._reserve if self._waiting[Urgency.GIVES_BACK] else 0)
 
     def _next(self) -> deque[tuple[int, tracing.Context, Work]] | None:
         """Where the work is that comes now; None without any."""
@@ -95,7 +101,7 @@ class WritePool:
 
     async def _run(self) -> None:
         try:
-            while (lane := self._next()) is not None:
+            while self._active <= self._room() and (lane := self._next()) is not None:
                 _, context, work = lane.popleft()
                 # Its requests are spans of the pass that planned it, whoever's turn it is.
                 token = tracing.attach(context)

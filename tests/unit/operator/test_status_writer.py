@@ -72,6 +72,18 @@ async def test_an_equal_status_is_not_written(bench: Bench) -> None:
     assert len(writes(bench)) == 1
 
 
+async def test_a_truncated_status_keeps_the_pace_of_the_largest_whole_one(bench: Bench) -> None:
+    """Progress is written every seven seconds, a changed CR Status within one (CON-6)."""
+    bench.add_cr()
+    truncated = [{"type": "StatusTruncated", "status": "True"}]
+    for number in range(16):
+        await offer(bench, Draft(rollout=number, conditions=truncated))
+        await anyio.sleep(1)
+    assert len(writes(bench)) == 3
+    await offer(bench, Draft("complete", conditions=truncated))
+    assert status(bench)["status"] == "complete"
+
+
 async def test_a_list_too_long_for_the_message_is_logged_once_per_change(
     bench: Bench, caplog: pytest.LogCaptureFixture
 ) -> None:

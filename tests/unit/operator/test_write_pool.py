@@ -1,5 +1,7 @@
 """The order in which writes run: the urgent ones first, and none waits for ever."""
 
+from functools import partial
+
 import anyio
 import anyio.lowlevel
 import pytest
@@ -42,6 +44,29 @@ async def test_the_oldest_write_waits_for_a_bounded_number_of_more_urgent_ones()
     """One NodeWright that goes on and on starves no other."""
     order = await ran([Urgency.REPORTS, *[Urgency.GOES_ON] * 50])
     assert order.index((Urgency.REPORTS, 0)) < OLDEST_EVERY
+
+
+async def test_nodes_are_given_back_while_slow_writes_fill_the_pool() -> None:
+    """The reserve is bounded, and other writes do not inherit it."""
+    pool, begun = WritePool(1, reserve=2), list[Urgency]()
+    answered = {urgency: anyio.Event() for urgency in (Urgency.BEGINS, Urgency.GIVES_BACK)}
+
+    async def work(urgency: Urgency) -> None:
+        begun.append(urgency)
+        await answered[urgency].wait()
+
+    async with anyio.create_task_group() as group:
+        pool.start(group)
+        for urgency in answered:
+            for _ in range(3):
+                pool.submit(partial(work, urgency), urgency)
+            await anyio.wait_all_tasks_blocked()
+        assert begun == [Urgency.BEGINS, *[Urgency.GIVES_BACK] * 2]
+        answered[Urgency.GIVES_BACK].set()
+        await anyio.wait_all_tasks_blocked()
+        assert begun == [Urgency.BEGINS, *[Urgency.GIVES_BACK] * 3]
+        answered[Urgency.BEGINS].set()
+    assert len(begun) == 6
 
 
 async def test_a_pool_that_was_stopped_runs_nothing_that_waited() -> None:
