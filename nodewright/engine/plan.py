@@ -28,7 +28,16 @@ from nodewright.engine.rollout.batch import Round
 from nodewright.engine.rollout.compartments import policy_of
 from nodewright.engine.rollout.decisions import Decided, decide_all, hold_all
 from nodewright.engine.rollout.rollout_state import read_rollout
-from nodewright.engine.steps import Nodes, layout_of, look_at_nodes, node_plans, pass_result, status_draft, void_picks
+from nodewright.engine.steps import (
+    Nodes,
+    layout_of,
+    look_at_nodes,
+    node_plans,
+    pass_result,
+    settle_gates,
+    status_draft,
+    void_picks,
+)
 from nodewright.engine.writes.config_updates import config_targets, is_shown_complete
 from nodewright.engine.writes.context import Context, mode_of
 from nodewright.engine.writes.package_configmaps import ConfigMaps, package_configmaps
@@ -62,6 +71,8 @@ class Engine:
         memory = self._look(snapshot, cr.spec)
         self._ask_ahead(snapshot, memory)
         self._memory.bound(snapshot)
+        if memory.known:
+            memory.sweeps = 0
         return memory.known
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
@@ -78,6 +89,7 @@ class Engine:
         memory = self._look(snapshot, cr.spec)
         if not memory.known:
             self._ask_ahead(snapshot, memory)
+            settle_gates(memory, memory.selected, snapshot, now)
             return Plan(wake_at=now, is_partial=True)
         kept = memory.kept_pass
         if kept is not None and kept.holds(snapshot, now):

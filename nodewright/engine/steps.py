@@ -67,22 +67,24 @@ def look_at_nodes(context: Context, memory: CRResults, selected: Mapping[str, No
         )
         selected = {**selected, **boots.facts} if boots.facts else selected
         memory.unsettled_gates.update(boots.facts)
-    unsettled = _unsettled_gates(context, memory, selected)
+    unsettled = settle_gates(memory, selected, snapshot, context.now)
     facts = _set_aside(_with_gates(context, selected, unsettled), snapshot)
     gates = {name: gate for name, gate in memory.lasting_gates.items() if name in selected} | unsettled
     return Nodes(facts, gates, _refused_nodes(memory, snapshot), boots.ids, bool(boots.facts))
 
 
-def _unsettled_gates(context: Context, memory: CRResults, selected: Mapping[str, NodeFacts]) -> dict[str, Gate]:
+def settle_gates(
+    memory: CRResults, selected: Mapping[str, NodeFacts], snapshot: Snapshot, now: float
+) -> dict[str, Gate]:
     """The gates that are not open and have to be looked at in every pass; those that last go into `memory`.
 
     One whose node is being written is as it was when that was planned: no drain has ended for that.
     """
-    snapshot, gates = context.snapshot, dict[str, Gate]()
+    gates: dict[str, Gate] = {}
     for name in sorted((memory.unsettled_gates | snapshot.busy.keys()) & selected.keys()):
         memory.lasting_gates.pop(name, None)
         facts, record, is_busy = selected[name], memory.records[name], name in snapshot.busy
-        gate = record.gate if is_busy else gate_of(context.scope, facts, snapshot, context.now)
+        gate = record.gate if is_busy else gate_of(memory.scope, facts, snapshot, now)
         if not is_busy and not facts.rebooted and is_lasting(gate, facts, record.all_jobs):
             memory.unsettled_gates.discard(name)
             if gate is not OPEN:

@@ -1,7 +1,7 @@
 """`python -m tests.benchmarks.phases`: what the engine's passes take, in CPU milliseconds, when something concerns every node.
 
-A NodeWright is complete on all nodes. The operator starts, the configuration changes, batches roll it out, and users pause, resume, remove
-a node and change the version. Nothing but `Engine.plan` is timed.
+A NodeWright is complete on all nodes. The operator starts, the configuration changes, batches roll it out, and users pause, resume, label
+all nodes, remove one and change the version. Nothing but `Engine.plan` is timed.
 """
 
 import argparse
@@ -46,6 +46,10 @@ def measure(nodes: int, batch: int) -> Iterator[tuple[str, list[float]]]:
             world.turn()
             world.settle(limit=_MOST_PASSES)
 
+    def label() -> None:
+        for name in world.nodes:
+            world.label(name, rack="new")
+
     edit("1.0.0", "1")
     world.run()
     names = [f"node-{number:04}" for number in range(nodes - 1)]
@@ -56,6 +60,7 @@ def measure(nodes: int, batch: int) -> Iterator[tuple[str, list[float]]]:
         "batches end and begin": batches,
         "pause": lambda: world.order(pause="true"),
         "resume": lambda: world.order(pause=None),
+        "all nodes get a label": label,
         "a node is deleted": lambda: world.delete_node(names[-1]),
         "the version changes": lambda: edit("1.1.0", "2"),
     }

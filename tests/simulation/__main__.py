@@ -78,7 +78,7 @@ def _take_portions(nodes: int) -> None:
     """Let a pass do no more than it does on a fleet many times as large."""
     for module, name in (
         (results, "MOST_MET"), (cleanup, "MOST_MET"), (portions, "MOST_PLANNED"), (portions, "MOST_PICKED"),
-        (portions, "MOST_LISTED"),
+        (portions, "MOST_LISTED"), (results, "MOST_CHANGED"),
     ):  # fmt: skip
         setattr(module, name, nodes)
 

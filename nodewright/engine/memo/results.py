@@ -32,6 +32,8 @@ from nodewright.model.snapshot import Snapshot
 MOST_MET: Final = 125
 """At most this many nodes are looked at for the first time, or under another configuration, in one pass: it is synchronous, and the loop
 has leases and probes to serve."""
+MOST_CHANGED: Final = 200
+"""At most this many known nodes get new facts in one pass. More pile up during an outage, or while the CR is idle."""
 MOST_SWEEPS: Final = 4
 """If the facts of all nodes go out of date more often than this without a decision in between, one pass looks at all of them."""
 
@@ -69,9 +71,9 @@ class CRResults:
     read: tuple[Journal, int] | None = None
     """How far the journal was at the last look; None: the next one is at all nodes."""
     unmet: dict[str, Node] = field(default_factory=dict)
-    """The nodes that have no record yet, or facts from before `held` or `configs` changed."""
+    """The nodes that have no record yet, or whose facts went out of date together with those of many others."""
     sweeps: int = 0
-    """How often such a change has put off the next decision."""
+    """How often that has put off the next decision."""
     records: dict[str, NodeRecord] = field(default_factory=dict)
     passes: int = 0
     known: bool = False
@@ -168,22 +170,29 @@ class CRResults:
 
     def _look_at(self, nodes: Collection[Node], snapshot: Snapshot) -> bool:
         most = len(snapshot.nodes) if self.at_leisure else MOST_MET
-        records, unmet, changed = self.records, self.unmet, False
+        room = len(nodes) if self.at_leisure or self.sweeps >= MOST_SWEEPS else MOST_CHANGED
+        records, unmet, news = self.records, self.unmet, 0
         for node in nodes:
             record = records.get(node.metadata.name)
             if record is None or node.metadata.name in unmet:
                 unmet[node.metadata.name] = node
             else:
-                changed |= self._look_again(record if record.node is node else self._meet(node), snapshot)
-        met = list(islice(unmet, most))
+                record = record if record.node is node else self._meet(node)
+                news += self._look_again(record, snapshot, put_off=news >= room)
+        is_overrun = news > room and bool(unmet)
+        self.sweeps += is_overrun
+        met = [] if is_overrun else list(islice(unmet, most))
         for name in met:
-            changed |= self._look_again(self._meet(unmet.pop(name)), snapshot)
+            news += self._look_again(self._meet(unmet.pop(name)), snapshot)
         met_many = 2 * len(met) > most and len(records) > most
         self.known = not unmet and not met_many
-        return changed
+        return news > 0
 
-    def _look_again(self, record: NodeRecord, snapshot: Snapshot) -> bool:
-        """Whether something is new on the node that may change the plan, be it only a Job of another CR."""
+    def _look_again(self, record: NodeRecord, snapshot: Snapshot, *, put_off: bool = False) -> bool:
+        """Whether something is new on the node that may change the plan, be it only a Job of another CR.
+
+        With `put_off` a node that needs new facts joins the `unmet` instead.
+        """
         objects, cr, label, configs = snapshot.objects, self.scope.name, record.label, self.configs
         jobs, pods, all_jobs = objects.jobs_on(cr, label), objects.pods_on(cr, label), objects.jobs_at(label)
         held = self.configmaps.foreign.held.get(record.metadata_name, self.held)
@@ -191,6 +200,9 @@ class CRResults:
         if same and record.all_jobs is all_jobs:
             return False
         name, record.all_jobs = record.node.metadata.name, all_jobs
+        if not same and put_off and record.selected:
+            self.unmet[name] = record.node
+            return True
         if not same:
             record.jobs, record.pods, record.held, record.configs, record.current = jobs, pods, held, configs, False
             if record.selected:

@@ -30,6 +30,7 @@ def take_portions(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a pass take as small a part of thirty nodes as it does of a large fleet."""
     for module in (results, cleanup):
         monkeypatch.setattr(module, "MOST_MET", 10)
+    monkeypatch.setattr(results, "MOST_CHANGED", 16)
     for name in ("MOST_PLANNED", "MOST_PICKED"):
         monkeypatch.setattr(portions, name, 8)
     monkeypatch.setattr(portions, "MOST_LISTED", 20)

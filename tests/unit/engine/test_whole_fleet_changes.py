@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from nodewright.api import keys
+from nodewright.engine import steps
 from nodewright.engine.memo import portions, results
 from nodewright.engine.plan import Engine
 from nodewright.model.plan import Plan
@@ -38,6 +39,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
         monkeypatch.setattr(module, name, counted)
 
     count(results, "evaluate")
+    count(steps, "gate_of")
     count(portions, "plan_node")
     count(portions, "plan_later")
     return found
@@ -60,6 +62,11 @@ def refuse_configmap(world: World, text: str = "denied") -> None:
     world.refused = {configmap_key(name): Answer(text=text, at=world.now)}
 
 
+def label_all(world: World, turn: int = 0) -> None:
+    for name in world.nodes:
+        world.label(name, turn=str(turn))
+
+
 def in_one_pass(world: World) -> Plan:
     return Engine(world.settings, at_leisure=True).plan(world.snapshot(), world.now)
 
@@ -68,6 +75,7 @@ CHANGES: dict[str, Callable[[World], object]] = {
     "restart": World.restart,
     "configMap": lambda world: edit(world, config="2"),
     "version": lambda world: edit(world, version="1.1.0"),
+    "label": label_all,
     "pause": lambda world: world.order(pause="true"),
     "disable": lambda world: world.order(disable="true"),
     "lost ConfigMaps": lambda world: world.configmaps.clear(),
@@ -82,17 +90,20 @@ def test_no_pass_works_on_more_than_a_portion(change: str, calls: Counter[str]) 
     for _ in range(100):
         calls.clear()
         plan = world.plan()
-        assert calls["evaluate"] <= results.MOST_MET
+        assert calls["evaluate"] <= (results.MOST_CHANGED if change == "label" else results.MOST_MET)
+        assert calls["gate_of"] < NODES / 2
         assert calls["plan_later"] <= portions.MOST_LISTED
         world.apply(CR_NAME, plan)
     assert comparable(world.plan()) == comparable(in_one_pass(world))
 
 
-@pytest.mark.parametrize("passes", [1, 4, 8])
-def test_what_changes_between_two_portions_is_not_missed(passes: int) -> None:
+@pytest.mark.parametrize(
+    ("outdate", "passes"), [*((refuse_configmap, n) for n in (1, 4, 8)), *((label_all, n) for n in (1, 3, 5))]
+)
+def test_what_changes_between_two_portions_is_not_missed(outdate: Callable[[World], None], passes: int) -> None:
     """LIF-2, ROL-19: of nodes that had their look already, and of those that still wait for it."""
     world = configured()
-    refuse_configmap(world)
+    outdate(world)
     assert all(world.plan().is_partial for _ in range(passes))
     for name in ("node-0001", "node-0058"):
         world.delete_node(name)
@@ -104,12 +115,31 @@ def test_what_changes_between_two_portions_is_not_missed(passes: int) -> None:
     assert {name for name, status in shown.items() if status != "complete"} == {"node-0002", "node-0059", "late"}
 
 
-def test_nodes_that_keep_changing_do_not_put_off_the_decision() -> None:
+def test_more_changes_than_a_pass_takes_do_not_put_off_the_decision_for_ever() -> None:
+    world = configured()
+    for number in range(results.MOST_SWEEPS + NODES // results.MOST_MET + 3):
+        label_all(world, number)
+        if not world.plan().is_partial:
+            return
+    pytest.fail("nothing was decided")
+
+
+def test_a_standby_takes_every_burst_in_portions(calls: Counter[str]) -> None:
+    world = configured()
+    for number in range(results.MOST_SWEEPS + 2):
+        label_all(world, number)
+        calls.clear()
+        assert not world.engine.prepare(world.snapshot())
+        assert calls["evaluate"] == results.MOST_CHANGED
+        assert any(world.engine.prepare(world.snapshot()) for _ in range(NODES))
+
+
+def test_nodes_that_keep_changing_do_not_put_off_the_decision(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(results, "MOST_CHANGED", NODES)
     world = configured()
     partial = []
     for number in range(4):
-        for name in world.nodes:
-            world.label(name, turn=str(number))
+        label_all(world, number)
         partial.append(world.plan().is_partial)
     assert partial == [True, False, True, False]
 
