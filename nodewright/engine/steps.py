@@ -2,9 +2,10 @@
 is published. Pure; `plan` and `deletion/uninstalls` put them together.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cache
+from operator import attrgetter
 
 import msgspec
 
@@ -27,7 +28,7 @@ from nodewright.engine.writes.config_updates import unwritable
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.package_configmaps import ConfigMaps
 from nodewright.model.node_plan import NodePlan
-from nodewright.model.outcome import Mode, NodeOutcome
+from nodewright.model.outcome import Mode, NodeOutcomes
 from nodewright.model.plan import StatusDraft
 from nodewright.model.reason import Reason
 from nodewright.model.snapshot import Snapshot
@@ -39,6 +40,7 @@ class Nodes:
     """The selected nodes as a pass decides about them.
 
     `refused` are those whose last write did not go through; `boot_ids` as in `Boots`; `rebooted`: a reboot is not handled yet (RTR-5).
+    Only those in `warned` may have stage warnings.
     """
 
     facts: Mapping[str, NodeFacts]
@@ -46,6 +48,7 @@ class Nodes:
     refused: frozenset[str]
     boot_ids: Mapping[str, str]
     rebooted: bool
+    warned: Collection[str]
 
     @property
     def shares(self) -> frozenset[str]:
@@ -70,7 +73,8 @@ def look_at_nodes(context: Context, memory: CRResults, selected: Mapping[str, No
     unsettled = settle_gates(memory, selected, snapshot, context.now)
     facts = _set_aside(_with_gates(context, selected, unsettled), snapshot)
     gates = {name: gate for name, gate in memory.lasting_gates.items() if name in selected} | unsettled
-    return Nodes(facts, gates, _refused_nodes(memory, snapshot), boots.ids, bool(boots.facts))
+    warned = facts.keys() & memory.warned.union(unsettled, boots.facts)
+    return Nodes(facts, gates, _refused_nodes(memory, snapshot), boots.ids, bool(boots.facts), warned)
 
 
 def settle_gates(
@@ -163,7 +167,7 @@ def void_picks(memory: CRResults, snapshot: Snapshot) -> None:
     memory.highest_rollout = last
     for item in memory.selected.values():
         if item.pick is not None and item.pick.rollout > last:
-            memory.selected[item.name] = msgspec.structs.replace(item, pick=None)
+            memory.put(msgspec.structs.replace(item, pick=None))
 
 
 def node_plans(
@@ -193,7 +197,7 @@ def pass_result(
     context: Context,
     nodes: Nodes,
     decided: Decided,
-    outcomes: Mapping[str, NodeOutcome],
+    outcomes: NodeOutcomes,
     configmaps: ConfigMaps,
     *,
     barrier: Reason | None = None,
@@ -203,7 +207,7 @@ def pass_result(
     scope, facts, before, obstacle = context.scope, nodes.facts, decided.before, decided.obstacle
     invalid = bool(scope.obstacles.invalid) and not facts
     overall = cr_status(
-        {o.status for o in outcomes.values()},
+        +outcomes.statuses,
         mode=context.mode,
         barrier=barrier is not None,
         policy_missing=obstacle is not None,
@@ -223,13 +227,8 @@ def pass_result(
         states = dict.fromkeys(states, BatchState())
         number, next_order = before.next_number, before.order_after_reset
     now = context.now
-    due = [
-        warning
-        for value in facts.values()
-        if value.stage_warnings
-        for warning in value.stage_warnings
-        if warning.due <= now
-    ]
+    due = [warning for name in nodes.warned for warning in facts[name].stage_warnings if warning.due <= now]
+    due.sort(key=attrgetter("node"))
     return PassResult(
         cr=context.cr,
         scope=scope,

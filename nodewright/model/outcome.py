@@ -1,7 +1,10 @@
 """What a pass makes of a node: the writes, the Status, and why it does not move. `Plan` carries one for each selected node."""
 
+from collections import Counter
+from collections.abc import Mapping
 from enum import StrEnum
 from functools import cached_property
+from typing import Final
 
 import msgspec
 
@@ -9,7 +12,9 @@ from nodewright.api.status import Status
 from nodewright.model import node_state
 from nodewright.model.node_plan import NodePlan
 from nodewright.model.node_state import NodeState
-from nodewright.model.reason import Reason
+from nodewright.model.reason import Code, Reason
+
+_REFUSALS: Final = frozenset({Code.JOB_REFUSED, Code.JOB_NAME_TAKEN, Code.WRITE_FAILED})
 
 
 class Mode(StrEnum):
@@ -39,3 +44,46 @@ class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
     def shown(self) -> dict[str, dict[str, object]]:
         """The entries as status shows them; not to be changed. Of most nodes a status is built many times before they change."""
         return node_state.to_plain(self.entries)
+
+
+class NodeOutcomes(dict[str, NodeOutcome]):
+    """Outcomes by node name, counted as they change so that no pass goes through all of them. Change it by `put` and `remove` only.
+
+    `statuses` and `reasons` count nodes and may hold zeros; `refused` are the nodes of which the API server refuses a Job or a write.
+    """
+
+    def __init__(self, outcomes: Mapping[str, NodeOutcome] | None = None) -> None:
+        super().__init__()
+        self.statuses: Counter[Status] = Counter()
+        self.reasons: Counter[Code] = Counter()
+        self.refused: set[str] = set()
+        for name, outcome in (outcomes or {}).items():
+            self.put(name, outcome)
+
+    def put(self, name: str, outcome: NodeOutcome) -> None:
+        """Add or replace a node's outcome."""
+        if name in self:
+            self._count(name, -1)
+        self[name] = outcome
+        self._count(name, +1)
+
+    def remove(self, name: str) -> None:
+        """Take a node out."""
+        self._count(name, -1)
+        del self[name]
+
+    def copy(self) -> "NodeOutcomes":
+        """One that later changes of this one leave alone."""
+        other = NodeOutcomes()
+        other.update(self)
+        other.statuses, other.reasons, other.refused = self.statuses.copy(), self.reasons.copy(), self.refused.copy()
+        return other
+
+    def _count(self, name: str, step: int) -> None:
+        outcome = self[name]
+        reason = outcome.reason
+        self.statuses[outcome.status] += step
+        if reason is not None:
+            self.reasons[reason.code] += step
+        if outcome.refused or (reason is not None and reason.code in _REFUSALS):
+            (self.refused.add if step > 0 else self.refused.remove)(name)

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any
 
 from nodewright.model.node_plan import ConfigMapDelete, ConfigMapWrite, Event, JobDelete, NodePlan
-from nodewright.model.outcome import NodeOutcome
+from nodewright.model.outcome import NodeOutcomes
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class Plan:
     """Nodes on which the CR waits for a Job that may be another CR's (INT-11)."""
     config_held: Mapping[str, int] = field(default_factory=dict)
     """By package, how many changed keys of its configMap are held back (CHG-1)."""
-    outcomes: Mapping[str, NodeOutcome] = field(default_factory=dict)
+    outcomes: NodeOutcomes = field(default_factory=NodeOutcomes)
     """For each selected node what the pass makes of it, with the Reason it does not move; an unchanged one is the same object."""
     untainted: Collection[str] = ()
     """New nodes that cannot be tainted: they are left out, and have no outcome (RTR-3)."""

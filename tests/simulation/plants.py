@@ -120,7 +120,7 @@ def _waiting_not_counted() -> AbstractContextManager[object]:
 
     def sorted_badly(*arguments: Any) -> Members:
         members = sort_members(*arguments)
-        waiting = sum(1 for one in members.under_way if not one.unfinished)
+        waiting = sum(1 for cohort in members.under_way for one in cohort.nodes.values() if not one.unfinished)
         members.slots -= waiting
         members.undecided = max(0, members.undecided - waiting)
         return members

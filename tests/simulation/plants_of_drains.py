@@ -142,7 +142,9 @@ def _drains_hold_no_slot() -> AbstractContextManager[object]:
 
     def sorted_badly(*arguments: Any) -> Members:
         members = sort_members(*arguments)
-        draining = sum(1 for one in members.under_way if one.own_cordon and not one.unfinished)
+        draining = sum(
+            1 for cohort in members.under_way for one in cohort.nodes.values() if one.own_cordon and not one.unfinished
+        )
         members.slots -= draining
         members.undecided = max(0, members.undecided - draining)
         return members

@@ -148,7 +148,7 @@ def stale_metadata(memory: CRResults, snapshot: Snapshot) -> tuple[ConfigMapDele
 
 def _unneeded(memory: CRResults, snapshot: Snapshot) -> tuple[ConfigMapDelete, ...]:
     kept = memory.metadata_names
-    if memory.configmaps.names <= kept:
+    if memory.configmaps.are_all_in(kept):
         return ()
     uid = snapshot.cr.meta.uid
     stale = [

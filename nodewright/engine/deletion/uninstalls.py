@@ -69,7 +69,9 @@ def plan_uninstalls(
     if planned is None:
         return Plan(wake_at=now, is_partial=True)
     own = {name: outcome for name, outcome in planned.of.items() if name in names}
-    shown = {**planned.of, **_through(memory, nodes.facts.keys() - names, planned.of, now)}
+    shown = planned.of.copy()
+    for name, outcome in _through(memory, nodes.facts.keys() - names, planned.of, now).items():
+        shown.put(name, outcome)
     result = pass_result(context, nodes, decided, shown, configmaps)
     blocked, wakes = find_causes(snapshot, clean.terminating, (plan.node for plan in clean.nodes), now)
     blocked = pending_causes(cr, pending, nodes.facts, own, result.drains, context.mode, blocked)

@@ -19,11 +19,12 @@ from nodewright.engine.memo.resting import Rank
 from nodewright.engine.memo.results import CRResults, comes_first
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.batch import Decision, Role
+from nodewright.engine.rollout.decisions import Decisions
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.job_cleanup import after_reboot
 from nodewright.engine.writes.node_plan import lost_metadata, plan_later, plan_node, with_marks
 from nodewright.model.node_plan import NodePlan, Urgency
-from nodewright.model.outcome import NodeOutcome
+from nodewright.model.outcome import NodeOutcome, NodeOutcomes
 from nodewright.model.snapshot import Snapshot
 from nodewright.model.write_key import job_key, node_key
 
@@ -42,7 +43,7 @@ _Orders = tuple[Any, ...]
 class Outcomes:
     """What a pass makes of the selected nodes; `later` when something was left for the next one, and not for a retry's time."""
 
-    of: Mapping[str, NodeOutcome]
+    of: NodeOutcomes
     later: bool
     writes: Sequence[NodePlan]
     """The plans of this pass that are not empty."""
@@ -57,7 +58,7 @@ def plan_nodes(
     context: Context,
     facts_of: Mapping[str, NodeFacts],
     gates: Mapping[str, Gate],
-    decisions: Mapping[str, Decision],
+    decisions: Decisions,
     refused: Collection[str],
     *,
     only: AbstractSet[str] | None = None,
@@ -79,7 +80,7 @@ def plan_nodes(
 
     def defer(name: str, *, later: bool) -> None:
         outcome = plan_later(context, facts_of[name], decisions[name], gates.get(name, OPEN))
-        resting.note(facts_of[name], outcome, rests=not is_restless(name), later=later)
+        resting.note(facts_of[name], decisions[name], outcome, rests=not is_restless(name), later=later)
 
     first = _first_listed(memory, awake, is_restless)
     fresh: list[str] = []
@@ -89,7 +90,7 @@ def plan_nodes(
         if is_left_out or decision.role is Role.DEFERRED:
             defer(name, later=not (is_left_out or name in refused))
         elif (kept := _kept(context, records[name], facts, decision, gates.get(name, OPEN), orders)) is not None:
-            resting.note(facts, kept, rests=name in snapshot.busy or _may_rest(memory, facts, kept))
+            resting.note(facts, decision, kept, rests=name in snapshot.busy or _may_rest(memory, facts, kept))
         else:
             fresh.append(name)
             resting.backlog[name] = Rank(name in refused, _urgency(facts, decision), name)
@@ -99,7 +100,7 @@ def plan_nodes(
         outcome = _planned(context, records[name], facts, decisions[name], gates.get(name, OPEN), orders)
         memory.unplanned.discard(name)
         resting.drop(name)
-        resting.note(facts, outcome, rests=_may_rest(memory, facts, outcome))
+        resting.note(facts, decisions[name], outcome, rests=_may_rest(memory, facts, outcome))
         writes += [] if outcome.plan.empty else [outcome.plan]
     for name in fresh:
         if name in resting.backlog:

@@ -62,6 +62,8 @@ class CRResults:
     resting: Resting = field(default_factory=Resting)
     unplanned: set[str] = field(default_factory=set)
     """The selected nodes that come before new picks, and whose facts are newer than their outcome."""
+    warned: set[str] = field(default_factory=set)
+    """The selected nodes that have stage warnings, due or not."""
     configured: int = 0
     """How many nodes are `NodeFacts.configured`."""
     with_config: Counter[str] = field(default_factory=Counter)
@@ -215,10 +217,16 @@ class CRResults:
             return True
         return not same
 
-    def _keep(self, record: NodeRecord, facts: NodeFacts) -> None:
+    def put(self, facts: NodeFacts) -> None:
+        """The only way into `selected`: cohorts and outcomes look at the nodes that they are told of."""
         self._count(self.selected.get(facts.name), -1)
         self._count(facts, +1)
         self.selected[facts.name] = facts
+        self.cohorts.renewed.add(facts.name)
+        self.resting.renewed.add(facts.name)
+
+    def _keep(self, record: NodeRecord, facts: NodeFacts) -> None:
+        self.put(facts)
         if facts.begun and not record.current and comes_first(facts):
             self.unplanned.add(facts.name)
         if facts.pick is not None:
@@ -227,6 +235,8 @@ class CRResults:
     def _count(self, facts: NodeFacts | None, step: int) -> None:
         if facts is not None:
             self.configured += step * facts.configured
+            if facts.stage_warnings:
+                (self.warned.add if step > 0 else self.warned.remove)(facts.name)
             for package in facts.with_config:
                 if package in self.scope.spec.packages:
                     self.with_config[package] += step
@@ -268,6 +278,9 @@ class CRResults:
             self.lasting_gates.pop(name, None)
             self.unsettled_gates.discard(name)
             self.metadata_names.discard(record.metadata_name)
+            self.cohorts.renewed.discard(name)
+            self.resting.renewed.discard(name)
+            self.configmaps.unclaimed.add(record.metadata_name)
 
     def _forget_missing(self, snapshot: Snapshot) -> None:
         """Forget nodes that are gone (ROL-19)."""

@@ -17,7 +17,7 @@ from nodewright.engine.rollout.batch_size import BatchState
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.writes.config_updates import Change
 from nodewright.model.objects import WorkloadPod
-from nodewright.model.outcome import Mode, NodeOutcome
+from nodewright.model.outcome import Mode, NodeOutcomes
 from nodewright.model.reason import Reason
 from nodewright.model.snapshot import CR
 
@@ -52,7 +52,7 @@ class PassResult:
     now: float
     cr_status: Status
     facts: Mapping[str, NodeFacts]
-    outcomes: Mapping[str, NodeOutcome]
+    outcomes: NodeOutcomes
     compartments: tuple[CompartmentResult, ...]
     rollout: int
     next_order: int

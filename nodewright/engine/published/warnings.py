@@ -17,7 +17,6 @@ from nodewright.model.texts import shorten
 Key = tuple[str, str, str]
 """What tells one Warning from another while it lasts."""
 Reported = set[Key]
-_REFUSALS = frozenset({Code.JOB_REFUSED, Code.JOB_NAME_TAKEN, Code.WRITE_FAILED})
 
 
 def announce(reported: Reported, result: PassResult) -> tuple[Event, ...]:
@@ -44,11 +43,7 @@ def _is_shown(result: PassResult, key: Key, event: Event) -> bool:
 
 def active_warnings(result: PassResult) -> dict[Key, Event]:
     """Every Warning whose cause lasts."""
-    refused = {
-        name: o
-        for name, o in result.outcomes.items()
-        if o.refused or (o.reason is not None and o.reason.code in _REFUSALS)
-    }
+    refused = {name: result.outcomes[name] for name in sorted(result.outcomes.refused)}
     return {
         **stage_warning_events(result.stage_warnings),
         **_configmaps(result),

@@ -66,10 +66,12 @@ class Round:
 class Result:
     """The decisions of a compartment, its batch state to publish, and whether that has to land before anything is picked.
 
-    The new picks of the nodes in `picked` have no order number yet: numbers are unique across compartments (ROL-14).
+    `shared` is the decision of a cohort's nodes that have none in `decisions`. The new picks of the nodes in `picked` have no order number
+    yet: numbers are unique across compartments (ROL-14).
     """
 
     decisions: Mapping[str, Decision]
+    shared: Mapping[Cohort, Decision]
     picked: Sequence[str]
     state: BatchState
     under_way: int
@@ -102,7 +104,7 @@ def decide(
     gate = common.hold or (_RECORDING if fresh is not None or common.frozen else None)
     left = common.left.get(compartment.name, 0)
     batch = _Batch(compartment, common, turns, fresh or state, size, members.slots + left, gate)
-    batch.decisions = dict.fromkeys(members.done, _DONE)
+    batch.shared = dict.fromkeys(members.done, _DONE)
     for node in members.busy:
         batch.decisions[node.name] = busy_decision(busy[node.name])
     for node in members.adopted:
@@ -120,7 +122,7 @@ def decide(
             batch.go_on(node, members.ending)
     for node in members.idle:
         batch.decisions[node.name] = Decision(Role.WAITING, None, turns.get(node.name) or _not_now(node) or closed)
-    return Result(batch.decisions, batch.picked, batch.state, batch.slots - left, fresh is not None)
+    return Result(batch.decisions, batch.shared, batch.picked, batch.state, batch.slots - left, fresh is not None)
 
 
 def _can_stop(compartment: Compartment) -> bool:
@@ -148,6 +150,7 @@ class _Batch:
         gate: Reason | None,
     ) -> None:
         self.decisions: dict[str, Decision] = {}
+        self.shared: dict[Cohort, Decision] = {}
         self.picked: list[str] = []
         self.state = state
         self.slots = slots
@@ -157,9 +160,9 @@ class _Batch:
         self._size = size
         self._gate = gate
 
-    def work_on(self, nodes: Sequence[NodeFacts]) -> None:
+    def work_on(self, cohorts: Sequence[Cohort]) -> None:
         """Members under way: each goes on, unless a predecessor opened again (ROL-17)."""
-        self._decide([node.name for node in nodes], _ACTIVE, out_of_turn=Role.FINISHING)
+        self._decide(cohorts, _ACTIVE, out_of_turn=Role.FINISHING)
 
     def take_in(self, node: NodeFacts) -> None:
         """A node at work without a pick of this rollout comes before any other (ROL-13, ROL-15)."""
@@ -196,10 +199,10 @@ class _Batch:
             return self._too_full()
         return _RECORDING if waits_for_outcomes else None
 
-    def pick(self, candidates: Mapping[str, NodeFacts], last: Collection[str], closed: Reason | None) -> Reason | None:
+    def pick(self, candidates: Sequence[Cohort], last: Collection[str], closed: Reason | None) -> Reason | None:
         """Pick by preference (ROL-13a), those in `last` after all others, while nothing speaks against it; why no more may be picked."""
-        is_open = closed is None and not self._has_picked_enough()
-        due = [node for name, node in candidates.items() if name not in self._turns] if is_open else []
+        turns, is_open = self._turns, closed is None and not self._has_picked_enough()
+        due = [node for each in candidates for name, node in each.nodes.items() if name not in turns] if is_open else []
         due.sort(key=attrgetter("preference"))
         if last:
             due.sort(key=lambda node: node.name in last)
@@ -219,11 +222,12 @@ class _Batch:
         """For this pass. A batch is picked as a whole: once it has members it is closed (ROL-10)."""
         return self._compartment.unlimited and len(self.picked) >= self._common.most_picks
 
-    def _decide(self, names: Collection[str], decision: Decision, *, out_of_turn: Role) -> None:
+    def _decide(self, cohorts: Sequence[Cohort], decision: Decision, *, out_of_turn: Role) -> None:
         """The same for all of these nodes whose turn it is."""
-        self.decisions |= dict.fromkeys(names, decision)
+        self.shared |= dict.fromkeys(cohorts, decision)
         if turns := self._turns:
-            self.decisions |= {name: Decision(out_of_turn, None, turns[name]) for name in names if name in turns}
+            held = (name for cohort in cohorts for name in turns.keys() & cohort.nodes.keys())
+            self.decisions |= {name: Decision(out_of_turn, None, turns[name]) for name in held}
 
     def _new_pick(self, node: NodeFacts) -> Pick:
         self.picked.append(node.name)

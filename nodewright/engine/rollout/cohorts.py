@@ -5,7 +5,8 @@ changes its cohort only when its facts change. Relies on the facts; `rollout_sta
 """
 
 from bisect import bisect_left, insort
-from collections.abc import Collection, Mapping
+from collections.abc import Iterator, Mapping
+from typing import Self
 
 import msgspec
 
@@ -50,46 +51,56 @@ class Cohort(msgspec.Struct, frozen=True, eq=False):
 
 
 class Cohorts:
-    """The cohorts of one CR, kept from pass to pass."""
+    """The cohorts of one CR, kept from pass to pass.
+
+    Whoever changes the mapping of facts that it was last given names the node in `renewed`. Of any other mapping all nodes are compared.
+    """
 
     def __init__(self) -> None:
+        self.renewed: set[str] = set()
+        self.by_node: dict[str, Cohort] = {}
+        self._source: Mapping[str, NodeFacts] = {}
         self._policy: DeploymentPolicySpec | None = None
         self._facts: dict[str, NodeFacts] = {}
         self._busy: Mapping[str, Pick | None] = {}
-        self._of: dict[str, Cohort] = {}
         self._cohorts: dict[Traits, Cohort] = {}
+
+    def __iter__(self) -> Iterator[Cohort]:
+        return iter(self._cohorts.values())
 
     def of(
         self, facts: Mapping[str, NodeFacts], policy: DeploymentPolicySpec | None, busy: Mapping[str, Pick | None]
-    ) -> Collection[Cohort]:
+    ) -> Self:
         """The cohorts of these nodes; `busy` as in `Snapshot`. The next call changes them: they are not for a pass's result."""
-        before = self._facts if policy is self._policy else {}
-        changed = [name for name, node in facts.items() if before.get(name) is not node]
+        if policy is not self._policy:
+            self.by_node, self._facts, self._cohorts, self._source = {}, {}, {}, {}
+        names = sorted(self.renewed) if facts is self._source else facts
+        changed = [name for name in names if self._facts.get(name) is not facts[name]]
         changed += [name for name, pick in busy.items() if name not in self._busy or self._busy[name] is not pick]
         changed += [name for name in self._busy if name not in busy]
         for name in dict.fromkeys(changed):
             if name in facts:
                 self._join(facts[name], _traits(facts[name], policy, busy), busy.get(name) or facts[name].pick)
-        if len(self._of) > len(facts):
-            for name in self._of.keys() - facts.keys():
+        if len(self.by_node) > len(facts):
+            for name in self.by_node.keys() - facts.keys():
                 self._leave(name)
-                del self._of[name], self._facts[name]
-        self._policy, self._busy = policy, dict(busy)
-        return self._cohorts.values()
+                del self.by_node[name], self._facts[name]
+        self._policy, self._busy, self._source, self.renewed = policy, dict(busy), facts, set()
+        return self
 
     def _join(self, node: NodeFacts, traits: Traits, pick: Pick | None) -> None:
-        if node.name in self._of:
+        if node.name in self.by_node:
             self._leave(node.name)
         cohort = self._cohorts.get(traits)
         if cohort is None:
             cohort = self._cohorts[traits] = Cohort(traits, {}, [])
         cohort.nodes[node.name] = self._facts[node.name] = node
-        self._of[node.name] = cohort
+        self.by_node[node.name] = cohort
         if pick is not None:
             insort(cohort.orders, pick.order)
 
     def _leave(self, name: str) -> None:
-        cohort = self._of[name]
+        cohort = self.by_node[name]
         node = cohort.nodes.pop(name)
         pick = self._busy.get(name) or node.pick
         if pick is not None:

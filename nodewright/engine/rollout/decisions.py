@@ -5,19 +5,39 @@ state and the packageList it belongs to stay as published, and what changed mean
 Pure; `plan` calls `decide_all` once per pass.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 import msgspec
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.batch import Decision, Result, Role, Round, busy_decision, decide, definite_decision
 from nodewright.engine.rollout.batch_size import read_batch_state
-from nodewright.engine.rollout.cohorts import Cohort
+from nodewright.engine.rollout.cohorts import Cohort, Cohorts
 from nodewright.engine.rollout.compartments import Layout, corrected, counted, homes
 from nodewright.engine.rollout.rollout_state import Rollout
 from nodewright.model.pick import Pick, after
 from nodewright.model.reason import Reason
+
+
+@dataclass(frozen=True, slots=True)
+class Decisions:
+    """The decision of each selected node, by name: its `own`, else the one `shared` by its cohort. Valid until the cohorts change."""
+
+    own: Mapping[str, Decision] = field(default_factory=dict)
+    shared: Mapping[Cohort, Decision] = field(default_factory=dict)
+    cohort_of: Mapping[str, Cohort] = field(default_factory=dict)
+
+    def __getitem__(self, name: str) -> Decision:
+        return self.own.get(name) or self.shared[self.cohort_of[name]]
+
+    def since(self, before: "Decisions") -> Iterator[str]:
+        """The nodes that may have another decision than `before`, beside those that changed their cohort; some more than once."""
+        yield from self.own
+        yield from before.own
+        for cohort, decision in self.shared.items():
+            if before.shared.get(cohort) != decision:
+                yield from cohort.nodes
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +51,7 @@ class Decided:
     before: Rollout
     layout: Layout
     labelled: Mapping[str, Sequence[NodeFacts]]
-    decisions: Mapping[str, Decision]
+    decisions: Decisions
     results: Mapping[str, Result]
     obstacle: Reason | None = None
 
@@ -63,7 +83,7 @@ class Decided:
 
 def decide_all(
     layout: Layout,
-    cohorts: Collection[Cohort],
+    cohorts: Cohorts,
     before: Rollout,
     common: Round,
     *,
@@ -93,10 +113,12 @@ def decide_all(
         for name, compartment in layout.compartments.items()
     }
     decisions: dict[str, Decision] = {}
+    shared: dict[Cohort, Decision] = {}
     for result in results.values():
-        decisions.update(result.decisions)
+        decisions |= result.decisions
+        shared |= result.shared
     _number(decisions, (name for result in results.values() for name in result.picked), before.next_order)
-    return Decided(before, layout, layout.members(cohorts), decisions, results)
+    return Decided(before, layout, layout.members(cohorts), Decisions(decisions, shared, cohorts.by_node), results)
 
 
 def _number(decisions: dict[str, Decision], picked: Iterable[str], order: int) -> None:
@@ -124,4 +146,4 @@ def hold_all(
             decisions[value.name] = definite_decision(value, value.pick)
         else:
             decisions[value.name] = Decision(Role.FINISHING if value.unfinished else Role.WAITING, None, reason)
-    return Decided(before, Layout({}, {}), {}, decisions, {}, reason)
+    return Decided(before, Layout({}, {}), {}, Decisions(decisions), {}, reason)

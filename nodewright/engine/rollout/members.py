@@ -28,20 +28,20 @@ class CurrentBatch:
 
 @dataclass(slots=True)
 class Members:
-    """The sorted nodes, each in exactly one list, and what of the current batch is known.
+    """The sorted nodes, each in exactly one list (by cohort, where all get the same decision), and what of the current batch is known.
 
     `slots` are held by nodes at work. Of the picks of the current batch `succeeded` and `failed` have that outcome on
     their node and `undecided` none yet. `ending` are through but for the write that says so, and may still be cordoned. `complete` and
     `erroring` count nodes of the whole compartment. Only `adopted` and `resuming` are in an order, that of their names.
     """
 
-    under_way: list[NodeFacts] = field(default_factory=list)
+    under_way: list[Cohort] = field(default_factory=list)
     adopted: list[NodeFacts] = field(default_factory=list)
     definite: list[NodeFacts] = field(default_factory=list)
     resuming: list[NodeFacts] = field(default_factory=list)
-    candidates: dict[str, NodeFacts] = field(default_factory=dict)
+    candidates: list[Cohort] = field(default_factory=list)
     idle: list[NodeFacts] = field(default_factory=list)
-    done: list[str] = field(default_factory=list)
+    done: list[Cohort] = field(default_factory=list)
     busy: list[NodeFacts] = field(default_factory=list)
     slots: int = 0
     succeeded: int = 0
@@ -70,7 +70,7 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
             _sort_picked(members, cohort, pick, batch)
     members.resuming.sort(key=attrgetter("name"))
     members.adopted.sort(key=attrgetter("name"))
-    members.slots += len(members.under_way) + len(members.adopted)
+    members.slots += sum(len(cohort.nodes) for cohort in members.under_way) + len(members.adopted)
     return members
 
 
@@ -100,16 +100,16 @@ def _sort_picked(members: Members, cohort: Cohort, pick: Pick, batch: CurrentBat
     elif pick.rollout != batch.rollout or pick.compartment != batch.compartment:
         members.adopted += nodes  # of an earlier rollout, or of a compartment that is no more
     else:
-        members.under_way += nodes
+        members.under_way.append(cohort)
 
 
 def _sort_unpicked(members: Members, cohort: Cohort) -> None:
     traits, nodes = cohort.traits, cohort.nodes.values()
     if traits.outcome is Outcome.COMPLETE:
-        members.done += cohort.nodes
+        members.done.append(cohort)
     elif traits.outcome is None and traits.at_work:
         members.adopted += nodes
     elif traits.may_start:
-        members.candidates |= cohort.nodes
+        members.candidates.append(cohort)
     else:
         members.idle += nodes

@@ -2,7 +2,6 @@
 
 import logging
 import random
-from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
 
@@ -48,8 +47,7 @@ class Planner(Protocol):
 
 def held_nodes(plan: Plan) -> Mapping[str, int]:
     """How many nodes do not move, by the reason that holds each; one whose stage runs is not held."""
-    codes = Counter([outcome.reason.code for outcome in plan.outcomes.values() if outcome.reason is not None])
-    held = {code.value: nodes for code, nodes in codes.items() if code is not Code.RUNNING}
+    held = {code.value: nodes for code, nodes in plan.outcomes.reasons.items() if nodes and code is not Code.RUNNING}
     if plan.untainted:
         held[Code.AUTO_TAINT.value] = len(plan.untainted)
     return held

@@ -15,6 +15,7 @@ from nodewright.engine.plan import Engine
 from nodewright.engine.rollout.predecessors import selects
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Job, Node, owner_uid
+from nodewright.model.outcome import NodeOutcomes
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import PlanSettings
 from tests.unit.engine.world import SETTINGS, World, package
@@ -155,6 +156,9 @@ class History:
 
     def _agree(self, plan: Plan, fresh: Plan) -> None:
         assert comparable(plan) == comparable(fresh)
+        kept, counted = plan.outcomes, NodeOutcomes(plan.outcomes)
+        assert (kept.statuses, kept.reasons, kept.refused) == (counted.statuses, counted.reasons, counted.refused)
+        assert kept.reasons == fresh.outcomes.reasons
 
     def _carry_out(self, cr: str, plan: Plan, writes: int | None) -> int:
         world = self.world

@@ -12,7 +12,7 @@ from controller_runtime.clock import SystemClock
 from controller_runtime.controller import Request
 from nodewright.api.status import Status
 from nodewright.model.node_plan import NodePlan
-from nodewright.model.outcome import NodeOutcome
+from nodewright.model.outcome import NodeOutcome, NodeOutcomes
 from nodewright.model.plan import FinalizerChange, Plan
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import Snapshot
@@ -153,7 +153,7 @@ async def test_nodes_that_do_not_move_are_counted_by_reason_at_each_pass(bench: 
     planner, told = Planner(), list[tuple[str, Mapping[str, int], Mapping[str, int]]]()
     planner.plan_to_give = Plan(
         config_held={"tuning": 1},
-        outcomes={name: outcome(code) for name, code in codes.items()},
+        outcomes=NodeOutcomes({name: outcome(code) for name, code in codes.items()}),
         untainted=("f",),
     )
     made = reconciler(bench, planner, held=lambda name, reasons, config: told.append((name, reasons, config)))
