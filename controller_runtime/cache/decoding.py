@@ -89,13 +89,14 @@ def same_but_version(type_: type[T]) -> Callable[[T, T], bool]:
     metadata = _fields(type(_metadata_of(type_)), without="resource_version")
 
     def same(each: T, other: T) -> bool:
-        return bool(metadata(each.metadata) == metadata(other.metadata) and body(each) == body(other))
+        return bool(body(each) == body(other) and metadata(each.metadata) == metadata(other.metadata))
 
     return same
 
 
 def _fields(type_: type[Any], *, without: str) -> Callable[[Any], object]:
-    names = [field.name for field in msgspec.structs.fields(type_) if field.name != without]
+    """Last field first: it is the status that mostly differs."""
+    names = [field.name for field in reversed(msgspec.structs.fields(type_)) if field.name != without]
     return attrgetter(*names) if names else lambda _: None
 
 

@@ -179,7 +179,7 @@ class Urgency(IntEnum):
     REPORTS = 3  # only what people read of it changes
 
 
-class NodePlan(msgspec.Struct, frozen=True):
+class NodePlan(msgspec.Struct, frozen=True, gc=False):
     """Everything one pass does for one node; `steps` has its order.
 
     `pick` is the node's pick as it will be once the patch landed: it holds its slot while the writes are under way.

@@ -2,6 +2,8 @@
 
 Only fields that some decision uses are named: everything else (managedFields, images, volumes, heartbeat times) never enters memory, and
 two versions of an object that differ only in such fields are equal. Relied on by the engine, the workloads and the operator's informers.
+
+They hold no cycles, so the garbage collector need not follow them (`gc=False`): on 5,000 nodes that would stop the loop for 100 ms at a time.
 """
 
 import msgspec
@@ -31,7 +33,7 @@ class OwnerReference(msgspec.Struct, frozen=True, rename="camel", gc=False):
     controller: bool = False
 
 
-class ObjectMeta(msgspec.Struct, frozen=True, rename="camel"):
+class ObjectMeta(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The metadata every object has. Times are RFC 3339 text, as the API server wrote them."""
 
     name: str = ""
@@ -75,7 +77,7 @@ class Taint(msgspec.Struct, frozen=True, rename="camel", gc=False):
     value: str = ""
 
 
-class NodeSpec(msgspec.Struct, frozen=True, rename="camel"):
+class NodeSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The scheduling side of a Node."""
 
     unschedulable: bool = False
@@ -88,14 +90,14 @@ class NodeInfo(msgspec.Struct, frozen=True, rename="camel", gc=False):
     boot_id: str = msgspec.field(name="bootID", default="")
 
 
-class NodeStatus(msgspec.Struct, frozen=True, rename="camel"):
+class NodeStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The reported side of a Node."""
 
     conditions: tuple[Condition, ...] = ()
     node_info: NodeInfo = NodeInfo()
 
 
-class Node(msgspec.Struct, frozen=True, rename="camel"):
+class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A Node: labels, annotations, taints, conditions, boot ID."""
 
     metadata: ObjectMeta
@@ -167,7 +169,7 @@ class PodSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
     active_deadline_seconds: int | None = None
 
 
-class PodStatus(msgspec.Struct, frozen=True, rename="camel"):
+class PodStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A pod as the kubelet reports it; a pod it never acknowledged has no start time."""
 
     phase: str = ""
@@ -183,7 +185,7 @@ class PodStatus(msgspec.Struct, frozen=True, rename="camel"):
             _keep_short(self, "reason", "message")
 
 
-class Pod(msgspec.Struct, frozen=True, rename="camel"):
+class Pod(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A pod of one of our Jobs."""
 
     metadata: ObjectMeta
@@ -218,7 +220,7 @@ class Volume(msgspec.Struct, frozen=True, rename="camel", gc=False):
     empty_dir: EmptyDir | None = None
 
 
-class WorkloadPodSpec(msgspec.Struct, frozen=True, rename="camel"):
+class WorkloadPodSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """Of somebody's pod, what a drain asks."""
 
     node_name: str = ""
@@ -232,7 +234,7 @@ class WorkloadPodStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     phase: str = ""
 
 
-class WorkloadPod(msgspec.Struct, frozen=True, rename="camel"):
+class WorkloadPod(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """Somebody's pod on a node that is to be drained, or one that must leave by itself first (INT-4, INT-5)."""
 
     metadata: ObjectMeta
@@ -258,7 +260,7 @@ class JobSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
     active_deadline_seconds: int | None = None
 
 
-class JobStatus(msgspec.Struct, frozen=True, rename="camel"):
+class JobStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A Job as the Job controller reports it."""
 
     active: int = 0
@@ -271,7 +273,7 @@ class JobStatus(msgspec.Struct, frozen=True, rename="camel"):
     conditions: tuple[Condition, ...] = ()
 
 
-class Job(msgspec.Struct, frozen=True, rename="camel"):
+class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A stage of a package on a node (JOB-1)."""
 
     metadata: ObjectMeta
@@ -295,7 +297,7 @@ class Job(msgspec.Struct, frozen=True, rename="camel"):
         return False
 
 
-class ConfigMap(msgspec.Struct, frozen=True, rename="camel"):
+class ConfigMap(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """A package's or a node's ConfigMap (CON-16)."""
 
     metadata: ObjectMeta

@@ -26,7 +26,7 @@ class Verdict(Enum):
     UNPROVEN = auto()  # failed for good, but nothing proves that the package is at fault
 
 
-class Evidence(msgspec.Struct, frozen=True):
+class Evidence(msgspec.Struct, frozen=True, gc=False):
     """What a Job with its pods says.
 
     `failing` is genuine failure of an attempt while the Job still retries; `attempt_runs` that a step container of the newest attempt runs

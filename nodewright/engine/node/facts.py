@@ -44,7 +44,7 @@ class Outcome(Enum):
     BLOCKED = auto()
 
 
-class NodeFacts(msgspec.Struct, frozen=True, eq=False):
+class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     """One selected node as its CR sees it.
 
     `before` is node state as it stands on the node, `entries` what it becomes by evidence and version changes alone.

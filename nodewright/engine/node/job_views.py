@@ -15,7 +15,7 @@ from nodewright.workloads.claims import Claim, claim_of, package_label
 from nodewright.workloads.inputs import matches
 
 
-class JobView(msgspec.Struct, frozen=True):
+class JobView(msgspec.Struct, frozen=True, gc=False):
     """One of the CR's own Jobs on a node. `package` is the name in the spec if the Job is for the spec's version of it; `pods` are those
     it owns, the newest last."""
 
@@ -37,7 +37,7 @@ class JobView(msgspec.Struct, frozen=True):
         return self.job.metadata.deletion_timestamp is not None
 
 
-class NodeJobs(msgspec.Struct, frozen=True):
+class NodeJobs(msgspec.Struct, frozen=True, gc=False):
     """The Jobs under a CR's labels on one node: `own` ones, `strays` that an earlier node of that name left (JOB-11), or an
     earlier NodeWright that was deleted with `--cascade=orphan` (CHG-13), and names that others hold.
 

@@ -24,7 +24,7 @@ class Progress(Enum):
     HELD = auto()  # by something else: a dependency, a field that is not supported, a name that is taken
 
 
-class PackageFacts(msgspec.Struct, frozen=True):
+class PackageFacts(msgspec.Struct, frozen=True, gc=False):
     """A package on a node. `stage` and `entry` are what runs or would start; `run` the token it keeps, empty for a new one.
 
     `job_name` is the claim on the stage (CON-13).
