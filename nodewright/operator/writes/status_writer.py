@@ -34,8 +34,14 @@ SHORTEST: Final = 1.0
 """Seconds between two writes of one CR's status."""
 BYTES_PER_SECOND: Final = 128 * 1024
 """A big status is written less often: its size divided by this."""
-TRUNCATED_SECONDS: Final = 7.0
-"""A truncated status keeps the pace of the largest whole one: however little is left of it, it is built from all nodes."""
+BUSY_BYTES_PER_SECOND: Final = 8 * 1024
+"""Progress waits until no new draft has come for `SHORTEST`, at most for its size divided by this: each KiB costs the API server a
+millisecond, however little of it changed."""
+SETTLE_SECONDS: Final = 0.2
+"""The smallest waits so long. The pass that completes a batch's last node is followed by the one that evaluates the batch, whose status
+would otherwise have to wait a second."""
+LONGEST: Final = 7.0
+"""Seconds between two writes of the largest status. A truncated one keeps that pace: it is built from all nodes, however little is left."""
 LISTED_WHOLE: Final = 100
 """Nodes. A longer list is logged whole when it is new, and then by what changes: whole, a rollout to thousands would log gigabytes."""
 FLUSH_SECONDS: Final = 3.0
@@ -52,8 +58,13 @@ class _Offer:
     draft: StatusDraft
     changed: bool
     """The CR Status differs from the published one, or the draft is urgent."""
+    is_edit: bool
+    """The published status is of an older spec: whoever edited waits for this one."""
     context: tracing.Context
     """The trace of the pass that made the draft: the write is a span of it, whenever it comes (OBS-4)."""
+    at: float
+    since: float
+    """When it was offered, and when the first of the unwritten ones that it replaces was."""
 
 
 @dataclass(slots=True)
@@ -122,7 +133,10 @@ class StatusWriter:
         if lane is None or lane.uid != source.metadata.uid:
             self.forget(name)
             lane = self._lanes[name] = _Lane(source.metadata.uid)
-        lane.newest = _Offer(source, draft, changed, tracing.get_current())
+        now = anyio.current_time()
+        since = now if lane.newest is None else lane.newest.since
+        is_edit = published.get("observedGeneration") not in (None, source.metadata.generation)
+        lane.newest = _Offer(source, draft, changed, is_edit, tracing.get_current(), now, since)
         if lane.news is not None:
             lane.news.set()
         if not lane.driven and self._group is not None:
@@ -163,9 +177,12 @@ class StatusWriter:
         size = memoryview(offer.source.status).nbytes
         if offer.draft.at_once:
             return max(lane.last_hurry + SHORTEST, lane.not_before)
-        by_size = max(size / BYTES_PER_SECOND, TRUNCATED_SECONDS if lane.is_truncated else 0.0)
-        pause = SHORTEST if offer.changed else max(self._progress_seconds, by_size)
-        return max(lane.last_write + pause, lane.not_before)
+        if offer.changed:
+            return max(lane.last_write + SHORTEST, lane.not_before)
+        pause = max(self._progress_seconds, size / BYTES_PER_SECOND, LONGEST if lane.is_truncated else 0.0)
+        patience = 0.0 if offer.is_edit else min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), LONGEST)
+        settled = min(offer.at + SHORTEST, offer.since + patience)
+        return max(lane.last_write + pause, settled, lane.not_before)
 
     async def _write(self, name: str, lane: _Lane) -> None:
         """Write the newest offer, or find that there is nothing to write."""

@@ -16,7 +16,7 @@ from controller_runtime.transport import InternalError, TransportError
 from controller_runtime.transport.errors import Status, api_error
 from nodewright.model.plan import FinalizerChange, Plan, StatusDraft
 from nodewright.operator.caches import api_resources
-from nodewright.operator.writes.status_writer import LISTED_WHOLE
+from nodewright.operator.writes.status_writer import LISTED_WHOLE, SETTLE_SECONDS
 from tests.unit.operator.benchtop import Bench, make_bench
 from tests.unit.operator.fake_api import refusal
 
@@ -58,6 +58,7 @@ async def test_the_difference_is_written_with_the_version_read(bench: Bench) -> 
     version = bench.source().metadata.resource_version
     await anyio.sleep(2)
     await offer(bench, Draft(rollout=1, nodeStatus={"n2": "x"}))
+    await anyio.sleep(SETTLE_SECONDS)
     last = writes(bench)[-1]
     assert last["status"] == {"nodeStatus": {"n1": None, "n2": "x"}}
     assert last["metadata"] == {"uid": "uid-cr", "resourceVersion": version}
@@ -162,6 +163,7 @@ async def test_a_field_that_an_older_crd_prunes_is_named_and_written_once_there_
     pruning(False)
     await anyio.sleep(600)  # DEFAULT_INTERVAL
     await offer(bench, Draft(rollout=1, pruned=1))
+    await anyio.sleep(SETTLE_SECONDS)
     assert status(bench)["pruned"] == 1
 
 
@@ -189,6 +191,42 @@ async def test_a_big_status_is_written_by_its_size_and_a_changed_one_within_a_se
     await offer(bench, Draft("complete", nodeStatus=big, rollout=1))
     await anyio.sleep(1.1)
     assert status(bench)["status"] == "complete"
+
+
+@pytest.mark.parametrize(("kib", "expected"), [(4, 21), (32, 5), (100, 3)])
+async def test_progress_that_keeps_changing_is_written_less_often_and_soon_after_it_settles(
+    bench: Bench, kib: int, expected: int
+) -> None:
+    """In 20 s: a small status every second, a larger one by its size, none less often than every 7 s; the last one is not lost (CON-6)."""
+    bench.add_cr()
+    nodes = {f"n{number}": "x" * 1000 for number in range(kib)}
+    for number in range(68):
+        await offer(bench, Draft(nodeStatus=nodes, rollout=number))
+        await anyio.sleep(0.29)
+    assert len(writes(bench)) == expected
+    await anyio.sleep(1)
+    assert status(bench)["rollout"] == 67
+
+
+async def test_the_first_status_of_an_edited_spec_does_not_wait_for_more(bench: Bench) -> None:
+    bench.add_cr()
+    generation = bench.source().metadata.generation
+    await offer(bench, Draft(observedGeneration=generation - 1))
+    await anyio.sleep(5)
+    await offer(bench, Draft(observedGeneration=generation))
+    assert status(bench)["observedGeneration"] == generation
+
+
+async def test_an_evaluation_does_not_wait_for_the_progress_of_the_pass_before_it(bench: Bench) -> None:
+    """ROL-11, CON-6: the last completion of a batch took the second's one write, and every batch began that much later."""
+    bench.add_cr()
+    await offer(bench, Draft())
+    await anyio.sleep(5)
+    await offer(bench, Draft(rollout=1))
+    await anyio.sleep(0.1)
+    await offer(bench, Draft(rollout=2, urgent=True))
+    assert status(bench)["rollout"] == 2
+    assert len(writes(bench)) == 2
 
 
 async def test_a_slow_server_gets_no_two_writes_within_a_second(bench: Bench) -> None:
