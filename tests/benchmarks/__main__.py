@@ -15,6 +15,7 @@ import sys
 import tempfile
 import traceback
 from collections.abc import Callable
+from operator import attrgetter
 from pathlib import Path
 
 import msgspec
@@ -40,7 +41,8 @@ def main(arguments: list[str] | None = None) -> int:
     machine, results, failed = probes.machine(), [], False
     for case in options.cases:
         try:
-            results.append(_run(case, options, console))
+            runs = sorted((_run(case, options, console) for _ in range(options.repeat)), key=attrgetter("wall_ratio"))
+            results.append(runs[len(runs) // 2])
         except Exception:  # noqa: BLE001 - the other cases run all the same, and the exit code tells
             failed = True
             console.print(traceback.format_exc(), style="red", markup=False, soft_wrap=True)
@@ -53,8 +55,8 @@ def main(arguments: list[str] | None = None) -> int:
 
 def _run(case: Case, options: argparse.Namespace, console: Console) -> CaseResult:
     console.print(f"Case {case.name}: {case.nodes} nodes, {case.jobs} Jobs …")
-    floor = measure_floor(case, records=True)
     jobs_alone = measure_floor(case, records=False)
+    floor = measure_floor(case, records=True)  # right before the rollout: a shared machine's speed drifts
     console.print(f"  floor: {floor.wall_seconds:.1f} s, Jobs alone {jobs_alone.wall_seconds:.1f} s")
     with contextlib.ExitStack() as stack:
         profile = None
@@ -84,6 +86,10 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--cases", type=_argument(parse_cases), default=parse_cases(ALL_CASES), metavar="CASE,…", help=ALL_CASES)
     add("--idle-seconds", type=float, default=60.0, help="how long the operator is watched after each rollout")
+    add(
+        "--repeat", type=int, default=1, choices=range(1, 16, 2), metavar="N",
+        help="run each case N times (an odd number) and report the run with the median ratio",
+    )  # fmt: skip
     add("--quick", action="store_true", help="10 and 100 nodes with 10 idle seconds")
     add("--json", type=Path, metavar="FILE", help="write everything that was measured there too")
     add("--profile", action="store_true", help="run the operator under cProfile; its times mean little then")

@@ -34,6 +34,7 @@ from nodewright.simulator.installation import NAMESPACE, install
 from nodewright.simulator.processes import Processes
 from tests.benchmarks import probes
 from tests.benchmarks.cases import HEARTBEAT_SECONDS, STEP_SECONDS, Case
+from tests.benchmarks.floor_run import wait_untainted
 from tests.benchmarks.operator_process import start_with_webhooks, wait_leading
 from tests.benchmarks.rollout import roll_out
 
@@ -218,6 +219,7 @@ def measure(nodes: int, at_once: int, quiet_seconds: float, replicas: int) -> tu
         ours = {f"operator {number}": each for number, each in enumerate(operators)}
         meter = probes.Meter({**probes.servers_of(Path(cluster.folder)), "kubelets": kubelets, **ours})
         walls: list[float] = []
+        wait_untainted(case, cluster)
         busy = _during(ports, ca, at_once, lambda: walls.append(asyncio.run(roll_out(case, cluster, processes))))
         each = cpu * 1000 / (len(quiet.reviews) + at_once)
         return quiet, busy, Cost(walls[0], probes.peak_rss_mib(operators[0]), meter.strangers(0.0), each)

@@ -27,6 +27,7 @@ from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.objects import ObjectMeta as CRMeta
 from nodewright.model.snapshot import CR, PlanSettings
+from nodewright.operator.caches.api_resources import NODEWRIGHT
 from nodewright.simulator.installation import NAMESPACE, install
 from nodewright.simulator.processes import Processes
 from nodewright.workloads.configmaps import node_metadata
@@ -37,6 +38,10 @@ from tests.benchmarks.floor_records import CONFIG_MAP, EVENT, JOB, NODE, stage_e
 _AT_ONCE: Final = 8
 _NAME: Final = "costs"
 _STATE, _STATUS = keys.node_state_key(_NAME), keys.status_key(_NAME)
+_SPEC: Final = {
+    "nodeSelectors": {"matchLabels": {}},
+    "packages": {"a": {"version": "1.0.0", "image": "registry.example/a"}},
+}
 Ask = Callable[[int], Awaitable[object]]
 
 
@@ -63,12 +68,7 @@ class Requests:
     def __init__(self, client: Client, nodes: list[Node]) -> None:
         self._client = client
         self._nodes = nodes
-        found = parse_nodewright_spec(
-            {
-                "nodeSelectors": {"matchLabels": {}},
-                "packages": {"a": {"version": "1.0.0", "image": "registry.example/a"}},
-            }
-        )
+        found = parse_nodewright_spec(_SPEC)
         assert isinstance(found, NodeWrightSpec)
         self._spec = found
         self._cr = CR(meta=CRMeta(name=_NAME, uid=_NAME, generation=1), spec=found)
@@ -91,6 +91,21 @@ class Requests:
         yield "Event: create", self._event
         yield "Job: read", lambda number: self._client.get(JOB, _name(number), namespace=NAMESPACE)
         yield "Job: delete", lambda number: self._client.delete(JOB, _name(number), namespace=NAMESPACE, uid=None)
+
+    async def status(self, number: int) -> object:
+        """A status in which all nodes are at work and one has gone on; the NodeWright is made with the first."""
+        if not number:
+            head = {"apiVersion": keys.API_VERSION, "kind": keys.NODEWRIGHT_KIND, "metadata": {"name": _NAME}}
+            await self._client.create(NODEWRIGHT, {**head, "spec": _SPEC})
+        entry = self._entry()
+        names = [node.name for node in ([self._node_of(number)] if number else self._nodes)]
+        status = {
+            "nodeStatus": dict.fromkeys(names, "in_progress"),
+            "nodeState": dict.fromkeys(names, node_state.to_plain({entry.key: entry})),
+            "nodePriority": dict.fromkeys(names, "2026-01-01T00:00:00Z"),
+            "nodeOrder": dict.fromkeys(names, number),
+        }
+        return await self._client.patch(NODEWRIGHT, _NAME, {"status": status}, PatchType.MERGE, subresource="status")
 
     async def _config_map(self, number: int) -> object:
         body = node_metadata(self._cr, self._node_of(number), self._settings)
@@ -154,7 +169,7 @@ def _name(number: int) -> str:
     return f"costs-{number:05}"
 
 
-async def _all(ask: Ask, count: int) -> None:
+async def _all(ask: Ask, count: int, at_once: int) -> None:
     numbers = iter(range(count))
 
     async def some() -> None:
@@ -162,7 +177,7 @@ async def _all(ask: Ask, count: int) -> None:
             await ask(number)
 
     async with asyncio.TaskGroup() as group:
-        for _ in range(_AT_ONCE):
+        for _ in range(at_once):
             group.create_task(some())
 
 
@@ -176,9 +191,11 @@ async def _measure(cluster: ControlPlane, count: int, asking: type[Client]) -> l
             await each.wait_synced()
         rows = []
         try:
-            for name, ask in Requests(asker, nodes).kinds():
+            requests = Requests(asker, nodes)
+            kinds = [(name, ask, _AT_ONCE) for name, ask in requests.kinds()]
+            for name, ask, at_once in (*kinds, (f"NodeWright: status of {len(nodes)} nodes", requests.status, 1)):
                 meter = probes.Meter(probes.servers_of(cluster.folder))
-                await _all(ask, count)
+                await _all(ask, count, at_once)
                 await asyncio.sleep(1.0)  # what it sets off
                 rows.append((name, meter.read()))
             return rows

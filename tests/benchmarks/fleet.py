@@ -8,9 +8,7 @@ so only an idle one tells anything by its seconds. The exit code is 0 when every
 
 import argparse
 import asyncio
-import os
 import re
-import signal
 import sys
 import time
 import urllib.request
@@ -31,11 +29,12 @@ from nodewright.simulator.processes import Processes
 from tests.benchmarks import probes, timed_operator
 from tests.benchmarks.admission import percentile
 from tests.benchmarks.cases import HEARTBEAT_SECONDS, PACKAGES, STEP_SECONDS, Case
-from tests.benchmarks.operator_process import LEASE, free_ports, start_operator, wait_leading
+from tests.benchmarks.floor_run import wait_untainted
+from tests.benchmarks.handover import hand_over
+from tests.benchmarks.operator_process import free_ports, start_operator, wait_leading
 from tests.benchmarks.rollout import roll_out
 
 CR = "bench"
-PATH = f"/apis/{keys.API_VERSION}/{keys.NODEWRIGHT_PLURAL}/{CR}"
 _BUCKET = re.compile(r'^controller_runtime_py_loop_lag_seconds_bucket\{le="([^"]+)"\} ([0-9.e+]+)$', re.MULTILINE)
 
 
@@ -84,8 +83,8 @@ class Ends:
 async def _rollout(case: Case, cluster: ControlPlane, processes: Processes, ends: Ends) -> float:
     """Roll out under the eyes of `ends`; wall seconds."""
     async with Client(await load_config(cluster.admin_kubeconfig), user_agent="nodewright-bench-ends") as client:
-        jobs = Informer(client, resources.JOB, _Job, label_selector=f"{keys.LABEL_NAME}={CR}")
-        nodes = Informer(client, resources.NODE, _Node)
+        jobs = Informer(client, resources.JOB, _Job, label_selector=f"{keys.LABEL_NAME}={CR}", gather=False)
+        nodes = Informer(client, resources.NODE, _Node, gather=False)
         jobs.store.subscribe(ends.job)
         nodes.store.subscribe(ends.node)
         watches = [asyncio.create_task(each.run()) for each in (jobs, nodes)]
@@ -109,34 +108,6 @@ def _lag(port: int, percent: float) -> float:
     return next(le for le, count in buckets if count >= total * percent / 100)
 
 
-def _edit(cluster: ControlPlane, percent: int) -> int:
-    """Another budget, which nothing follows from but a write of status; the generation."""
-    found = cluster.request("GET", PATH)
-    found["spec"]["interruptionBudget"] = {"percent": percent}
-    return int(cluster.request("PUT", PATH, found)["metadata"]["generation"])
-
-
-def _held(cluster: ControlPlane, name: str) -> float:
-    """When the pod of that name holds the lease, by `time.monotonic`. Raises TimeoutError after a minute."""
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
-        if str((cluster.request("GET", LEASE) or {"spec": {}})["spec"].get("holderIdentity")).startswith(name):
-            return time.monotonic()
-        time.sleep(0.02)
-    raise TimeoutError(f"{name} does not lead after 60 s")
-
-
-def _written(cluster: ControlPlane, generation: int) -> float:
-    """When status knows of that generation, by `time.monotonic`. Raises TimeoutError after five minutes."""
-    deadline = time.monotonic() + 300
-    while time.monotonic() < deadline:
-        found = cluster.request("GET", PATH)
-        if found is not None and found["status"].get("observedGeneration", 0) >= generation:
-            return time.monotonic()
-        time.sleep(0.02)
-    raise TimeoutError("status knows nothing of the edit after 300 s")
-
-
 def measure(case: Case) -> list[tuple[str, str]]:
     """What was measured, line by line."""
     with ControlPlane(**case.kcm_limits()) as cluster, Processes() as processes:
@@ -153,11 +124,11 @@ def measure(case: Case) -> list[tuple[str, str]]:
             passes=processes.log("passes"),
         )
         wait_leading(cluster, processes, within=120.0)
-        time.sleep(5.0)
+        wait_untainted(case, cluster)
         meter, ends = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets}), Ends(case.chain[-1])
         wall = asyncio.run(_rollout(case, cluster, processes, ends))
         cpu, servers = probes.cpu_seconds(operator), meter.read()
-        found = cluster.request("GET", PATH)
+        found = cluster.request("GET", resources.NODEWRIGHT.path(CR))
         assert found is not None
         delays = ends.delays
         rows = [
@@ -174,22 +145,7 @@ def measure(case: Case) -> list[tuple[str, str]]:
             ("last Job to `complete`", f"p50 {percentile(delays, 50):.2f}, p99 {percentile(delays, 99):.2f} s"),
             ("status", f"{len(msgspec.json.encode(found['status'])) / 1024:.0f} KiB"),
         ]
-        standby = start_operator(processes, kubeconfig, profile=None, more={"POD_NAME": "standby"}, name="standby")
-        time.sleep(30.0)
-        stopped = time.monotonic()
-        os.kill(operator, signal.SIGTERM)
-        held = _held(cluster, "standby") - stopped
-        written = _written(cluster, _edit(cluster, 50)) - stopped
-        rows.append(("a standby takes over", f"{held:.2f} s after SIGTERM, its first write after {written:.2f} s"))
-        processes.stop("operator")
-        rows.append(("standby's peak memory", f"{probes.peak_rss_mib(standby):.0f} MiB"))
-        processes.stop("standby")
-        generation, started = _edit(cluster, 60), time.monotonic()
-        start_operator(processes, kubeconfig, profile=None, more={"POD_NAME": "anew"}, name="anew")
-        rows.append(
-            ("a new operator's first write", f"{_written(cluster, generation) - started:.2f} s after its start")
-        )
-        return rows
+        return rows + asyncio.run(hand_over(cluster, processes, kubeconfig, leader=operator, cr=CR))
 
 
 def main(arguments: list[str] | None = None) -> int:

@@ -75,7 +75,10 @@ class Records:
     async def ended(self, job: str) -> None:
         """The mark of a Job whose end is on its node, and the event that tells of it."""
         namespace = self._settings.namespace
-        mark = {"metadata": {"annotations": {keys.STATE_RECORDED: "true"}, "managedFields": [{}]}}
+        mark = {
+            "metadata": {"annotations": {keys.STATE_RECORDED: "true"}, "managedFields": [{}]},
+            "spec": {"ttlSecondsAfterFinished": self._settings.ttl_succeeded},
+        }
         await self._client.patch(JOB, job, mark, PatchType.MERGE, namespace=namespace)
         event = stage_event(f"{self._cr.name}.{next(self._numbers):x}", cr=self._cr.name, job=job)
         await self._client.create(EVENT, event, namespace="default")

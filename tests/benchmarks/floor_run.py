@@ -27,6 +27,17 @@ def start_workloads(case: Case, processes: Processes, kubeconfig: Path) -> None:
         time.sleep(0.1)
 
 
+def wait_untainted(case: Case, cluster: ControlPlane) -> None:
+    """Wait until every node may be worked on: the controller-manager takes a while to take a thousand `not-ready` taints off, which is no
+    part of what is measured. Raises TimeoutError."""
+    deadline = time.monotonic() + case.deadline_seconds
+    while b"node.kubernetes.io/not-ready" in msgspec.json.encode(cluster.request("GET", "/api/v1/nodes")):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"nodes of case {case.name} are not ready after {case.deadline_seconds:.0f} s")
+        time.sleep(2.0)
+    time.sleep(1.0)
+
+
 class MeasuredFloor(msgspec.Struct, kw_only=True):
     """What the floor took, in seconds.
 
@@ -48,7 +59,7 @@ def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
         timing = ["--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS)]
         kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=timing)
         start_workloads(case, processes, cluster.admin_kubeconfig)
-        time.sleep(1.0)
+        wait_untainted(case, cluster)
         meter = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets})
         options = {
             "kubeconfig": kubeconfig, "nodes": case.nodes, "packages": case.packages, "timeout": case.deadline_seconds,

@@ -42,6 +42,8 @@ class Operated:
     ports: dict[str, int]
     passes: Path
     """See `timed_operator`."""
+    processes: Processes
+    kubeconfig: Path
 
     def answers(self) -> float:
         """Seconds until `/readyz` says yes to a new connection; a refused one is tried again for a minute."""
@@ -70,7 +72,7 @@ def operated(before: Callable[[EmbeddedProcess], None]) -> Iterator[Operated]:
         }
         passes = processes.log("passes")
         pid = start_operator(processes, kubeconfig, profile=None, more=settings, passes=passes)
-        yield Operated(cluster, pid, ports, passes)
+        yield Operated(cluster, pid, ports, passes, processes, kubeconfig)
 
 
 def silent_connections(count: int) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 An embedded cluster on which fifty NodeWrights are complete on a thousand nodes each, and the operator as in production. Every edit raises a
 budget, from which nothing follows but a write of status. Told are passes and requests for each edit, how long a NodeWright waited for its
-pass, and when its status knew of the edit.
+pass, and when its status knew of the edit. Then the leader changes, and an operator starts anew.
 """
 
 import argparse
@@ -25,6 +25,7 @@ from nodewright.operator.caches import api_resources as resources
 from nodewright.simulator.embedded_process import EmbeddedProcess
 from tests.benchmarks import probes, timed_operator
 from tests.benchmarks.admission import percentile
+from tests.benchmarks.handover import hand_over
 from tests.benchmarks.hostile import Operated, operated
 
 PACKAGE: Final = {"version": "1.0.0", "image": "registry.example/tuning"}
@@ -117,8 +118,8 @@ async def status(client: Client, name: str) -> dict[str, Any]:
     return found
 
 
-async def all_complete(cluster: EmbeddedProcess, crs: int, within: float) -> None:
-    """Wait for it. Raises TimeoutError."""
+async def all_complete(cluster: EmbeddedProcess, crs: int, within: float) -> int:
+    """Wait for it; the bytes of the largest status. Raises TimeoutError."""
     async with (
         Client(await load_config(cluster.admin_kubeconfig), user_agent="many") as client,
         asyncio.timeout(within),
@@ -126,13 +127,14 @@ async def all_complete(cluster: EmbeddedProcess, crs: int, within: float) -> Non
         for name in names(crs):
             while (await status(client, name)).get("status") != "complete":  # noqa: ASYNC110 - no event tells it here
                 await asyncio.sleep(1.0)
+        return max([len(msgspec.json.encode(await status(client, name))) for name in names(crs)])
 
 
 def measure(nodes: int, crs: int, edits: int) -> list[tuple[str, str]]:
     """What was measured, line by line."""
     with operated(lambda cluster: prepare(cluster, nodes, crs)) as operator:
         began = time.monotonic()
-        asyncio.run(all_complete(operator.cluster, crs, within=1800.0))
+        largest = asyncio.run(all_complete(operator.cluster, crs, within=1800.0))
         rows = [("all complete after", f"{time.monotonic() - began:.0f} s")]
         time.sleep(SETTLE_SECONDS)
         before = Counts.of(operator)
@@ -144,6 +146,10 @@ def measure(nodes: int, crs: int, edits: int) -> list[tuple[str, str]]:
         found = Counts.of(operator).since(before)
         rows.append(("planning, from the start", timed_operator.summary(operator.passes)))
         rows.append(("peak memory", f"{probes.peak_rss_mib(operator.pid):.0f} MiB"))
+        rows.append(("the largest status", f"{largest / 1024:.0f} KiB"))
+        rows += asyncio.run(
+            hand_over(operator.cluster, operator.processes, operator.kubeconfig, leader=operator.pid, cr=names(crs)[0])
+        )
     each = ", ".join(f"{count / edits:.2f} {name}" for name, count in sorted(found.totals.items()))
     rows += [
         (

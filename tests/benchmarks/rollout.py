@@ -14,13 +14,12 @@ import msgspec
 from controller_runtime.cache import Informer, ObjectMeta
 from controller_runtime.testing.control_plane import ControlPlane
 from controller_runtime.transport import Client, Resource, load_config
-from nodewright.operator.caches.api_resources import NODE
 from nodewright.simulator.installation import NAMESPACE, SERVICE_ACCOUNT, install
 from nodewright.simulator.processes import Processes
 from tests import audit_log
 from tests.benchmarks import probes
 from tests.benchmarks.cases import HEARTBEAT_SECONDS, STEP_SECONDS, Case
-from tests.benchmarks.floor_run import start_workloads
+from tests.benchmarks.floor_run import start_workloads, wait_untainted
 from tests.benchmarks.operator_process import start_operator, wait_leading
 
 USER = f"system:serviceaccount:{NAMESPACE}:{SERVICE_ACCOUNT}"
@@ -83,7 +82,7 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
         start_workloads(case, processes, cluster.admin_kubeconfig)
         operator = start_operator(processes, kubeconfig, profile=profile)
         wait_leading(cluster, processes, within=60.0)
-        time.sleep(1.0)
+        wait_untainted(case, cluster)
         meter = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets})
         start_cpu = probes.cpu_seconds(operator)
         wall = asyncio.run(roll_out(case, cluster, processes))
@@ -165,7 +164,6 @@ async def roll_out(case: Case, cluster: ControlPlane, processes: Processes) -> f
         running = asyncio.create_task(watch.run(), name="watch")
         try:
             await watch.wait_synced()
-            await _untainted(client, case.deadline_seconds)
             policy = case.policy()
             if policy is not None:
                 await client.create(POLICIES, policy)
@@ -188,14 +186,6 @@ async def roll_out(case: Case, cluster: ControlPlane, processes: Processes) -> f
         finally:
             running.cancel()
             await asyncio.gather(running, return_exceptions=True)
-
-
-async def _untainted(client: Client, within: float) -> None:
-    """Wait until every node may be worked on: the controller-manager takes a while to take a thousand `not-ready` taints off, and each
-    node it has not come to would be written to twice. Raises TimeoutError."""
-    async with asyncio.timeout(within):
-        while b"node.kubernetes.io/not-ready" in await client.list(NODE):  # noqa: ASYNC110 - once, before the clock runs
-            await asyncio.sleep(2.0)
 
 
 def _check_jobs(case: Case, rollout: list[audit_log.Request]) -> None:
