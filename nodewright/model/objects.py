@@ -3,7 +3,7 @@
 Only fields that some decision uses are named: everything else (managedFields, images, volumes, heartbeat times) never enters memory, and
 two versions of an object that differ only in such fields are equal. Relied on by the engine, the workloads and the operator's informers.
 
-They hold no cycles, so the garbage collector need not follow them (`gc=False`): on 5,000 nodes that stops the loop for 100 ms or more.
+They hold no cycles, so they are kept out of the garbage collector (`gc=False`), whose every run stops the event loop.
 """
 
 import msgspec

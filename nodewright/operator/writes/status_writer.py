@@ -35,11 +35,11 @@ SHORTEST: Final = 1.0
 BYTES_PER_SECOND: Final = 128 * 1024
 """A big status is written less often: its size divided by this."""
 BUSY_BYTES_PER_SECOND: Final = 8 * 1024
-"""Progress waits until no new draft has come for `SHORTEST`, at most for its size divided by this: each KiB costs the API server a
-millisecond, however little of it changed."""
+"""A status that only shows progress is debounced for `SHORTEST`, and in all for at most its size divided by this: the API server's
+cost grows with the whole status, however little of it changed."""
 SETTLE_SECONDS: Final = 0.2
-"""The smallest waits so long. The pass that completes a batch's last node is followed by the one that evaluates the batch, whose status
-would otherwise have to wait a second."""
+"""How long progress is held back even in a small status. The pass that completes a batch's last node is followed by the one that
+evaluates the batch, whose status would otherwise have to wait a second."""
 LONGEST: Final = 7.0
 """Seconds between two writes of the largest status. A truncated one keeps that pace: it is built from all nodes, however little is left."""
 LISTED_WHOLE: Final = 100
