@@ -201,7 +201,12 @@ class Exchange:
             if attempt < self._forbidden_tries and is_missing_right(error):
                 wait = FORBIDDEN.after(attempt)
             if wait is None or attempt >= MAX_ATTEMPTS:
-                raise error
+                try:
+                    raise error
+                finally:
+                    del (
+                        error
+                    )  # or error and frame are a cycle, which keeps all that the callers hold until a collection
             # Jitter only upwards: never earlier than the server asked for.
             await self._clock.sleep(wait * (1.0 + 0.25 * random.random()))
 

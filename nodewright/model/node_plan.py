@@ -19,7 +19,7 @@ class EventType(StrEnum):
     WARNING = "Warning"
 
 
-class Event(msgspec.Struct, frozen=True):
+class Event(msgspec.Struct, frozen=True, gc=False):
     """An event on the node (`node` set) or on the CR (OBS-6a)."""
 
     type: EventType
@@ -31,7 +31,7 @@ class Event(msgspec.Struct, frozen=True):
     """Events of one object and reason with the same text here are one series, under the first one's note; None: with the same note."""
 
 
-class NodePatch(msgspec.Struct, frozen=True):
+class NodePatch(msgspec.Struct, frozen=True, gc=False):
     """One merged change of our own keys of a node (CON-11).
 
     `annotations` and `labels` map a key to its new value, None removes it. The executor writes a JSON patch that tests
@@ -47,7 +47,7 @@ class NodePatch(msgspec.Struct, frozen=True):
     remove_taints: tuple[Taint, ...] = ()
 
 
-class NodeCondition(msgspec.Struct, frozen=True):
+class NodeCondition(msgspec.Struct, frozen=True, gc=False):
     """A node condition of ours to write; `status` None removes it."""
 
     type: str

@@ -9,7 +9,7 @@ They hold no cycles, so they are kept out of the garbage collector (`gc=False`),
 import msgspec
 
 from nodewright.api import keys
-from nodewright.model.texts import LONGEST, shorten
+from nodewright.model.texts import LONGEST, shared, shared_map, shorten
 
 _SURELY_SHORT = LONGEST // 4
 """Characters: one has four bytes at most."""
@@ -21,6 +21,12 @@ def _keep_short(each: msgspec.Struct, *fields: str) -> None:
         text = getattr(each, field)
         if len(text) > _SURELY_SHORT:
             msgspec.structs.force_setattr(each, field, shorten(text))
+
+
+def _share(each: msgspec.Struct, *fields: str) -> None:
+    for field in fields:
+        if text := getattr(each, field):
+            msgspec.structs.force_setattr(each, field, shared(text))
 
 
 class OwnerReference(msgspec.Struct, frozen=True, rename="camel", gc=False):
@@ -53,6 +59,14 @@ class ObjectMeta(msgspec.Struct, frozen=True, rename="camel", gc=False):
     def key(self) -> str:
         """`name`, or `namespace/name`: the object's key in a store."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+    def share_texts(self) -> None:
+        """Hold one copy of what thousands of objects say alike; no value changes. For kinds of which many stay for long."""
+        _share(self, "namespace", "creation_timestamp")
+        msgspec.structs.force_setattr(self, "labels", shared_map(self.labels))
+        msgspec.structs.force_setattr(self, "annotations", shared_map(self.annotations))
+        for owner in self.owner_references:
+            _share(owner, "api_version", "kind", "name", "uid")
 
 
 class Condition(msgspec.Struct, frozen=True, rename="camel", gc=False):
@@ -103,6 +117,11 @@ class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
     metadata: ObjectMeta
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
+
+    def __post_init__(self) -> None:
+        self.metadata.share_texts()
+        for condition in self.status.conditions:
+            _share(condition, "type", "status", "reason", "message", "last_transition_time")
 
     @property
     def name(self) -> str:

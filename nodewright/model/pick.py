@@ -12,7 +12,7 @@ import msgspec
 DEFAULT_COMPARTMENT = "__default__"
 
 
-class Pick(msgspec.Struct, frozen=True, omit_defaults=True):
+class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A node's place in a batch. `time` is RFC 3339, UTC."""
 
     rollout: int

@@ -61,7 +61,7 @@ class Code(StrEnum):
     ADOPTION = "Adoption"  # MIG-4
 
 
-class Reason(msgspec.Struct, frozen=True):
+class Reason(msgspec.Struct, frozen=True, gc=False):
     """Why a thing does not move and what releases it; `since` is seconds since the epoch, `stage` what it holds, if known."""
 
     code: Code

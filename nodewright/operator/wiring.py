@@ -23,7 +23,7 @@ from controller_runtime.election import Fence, LeaderElector, NotLeaderError
 from controller_runtime.events import EventRecorder
 from controller_runtime.manager import Manager, Stage
 from controller_runtime.manager.manager import Elector
-from controller_runtime.memory import THRESHOLDS, settle_garbage_collector
+from controller_runtime.memory import THRESHOLDS, collecting_when_idle, settle_garbage_collector
 from controller_runtime.observability.loop_lag import LoopLag
 from controller_runtime.observability.metrics import RuntimeMetrics
 from controller_runtime.observability.tracing import RequestSpans, Tracing, set_up_tracing
@@ -78,7 +78,8 @@ async def run(settings: Settings, *, kubeconfig: Path | None = None, context: st
     """
     gc.set_threshold(*THRESHOLDS)
     config = await load_config(kubeconfig, context)
-    return await operate(settings, config)
+    with collecting_when_idle():
+        return await operate(settings, config)
 
 
 async def operate(settings: Settings, config: ClientConfig) -> int:

@@ -15,7 +15,7 @@ from nodewright.model.objects import Job, ObjectMeta, Pod, nodewright_uid, owner
 from nodewright.model.snapshot import CR
 
 
-class Claim(msgspec.Struct, frozen=True, kw_only=True):
+class Claim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """For what a Job, or a pod of one, speaks. Texts that are absent are empty.
 
     `package` and `node` are label values: `<package>-<version>` and the node's name, or their safe forms (compare with

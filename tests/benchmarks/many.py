@@ -8,6 +8,7 @@ pass, and when its status knew of the edit. Then the leader changes, and an oper
 import argparse
 import asyncio
 import re
+import secrets
 import sys
 import time
 import urllib.request
@@ -23,6 +24,8 @@ from controller_runtime.transport import Client, PatchType, load_config
 from nodewright.api import keys
 from nodewright.operator.caches import api_resources as resources
 from nodewright.simulator.embedded_process import EmbeddedProcess
+from nodewright.simulator.installation import NAMESPACE
+from nodewright.workloads import configmaps
 from tests.benchmarks import probes, timed_operator
 from tests.benchmarks.admission import percentile
 from tests.benchmarks.handover import hand_over
@@ -71,21 +74,40 @@ def names(count: int) -> list[str]:
 
 
 def prepare(cluster: EmbeddedProcess, nodes: int, crs: int) -> None:
-    """Nodes on which every package is complete, and the NodeWrights."""
-    state = msgspec.json.encode({"tuning|1.0.0": ENTRY}).decode()
-    annotations = {keys.node_state_key(name): state for name in names(crs)}
+    """The NodeWrights, and nodes on which each has completed its package by a run of its own and left a ConfigMap."""
 
     async def create() -> None:
         async with Client(await load_config(cluster.admin_kubeconfig), user_agent="many") as client:
+            owners = {name: await _create_nodewright(client, name) for name in names(crs)}
             for number in range(nodes):
-                meta = {"name": f"n{number:04}", "annotations": annotations}
-                await client.create(resources.NODE, {"apiVersion": "v1", "kind": "Node", "metadata": meta})
-            for name in names(crs):
-                spec = {"nodeSelectors": {"matchLabels": {}}, "packages": {"tuning": PACKAGE}}
-                kind = {"apiVersion": keys.API_VERSION, "kind": keys.NODEWRIGHT_KIND, "metadata": {"name": name}}
-                await client.create(resources.NODEWRIGHT, {**kind, "spec": spec})
+                await _create_node(client, f"n{number:04}", owners)
 
     asyncio.run(create())
+
+
+async def _create_nodewright(client: Client, name: str) -> dict[str, Any]:
+    """Answers the reference to it."""
+    spec = {"nodeSelectors": {"matchLabels": {}}, "packages": {"tuning": PACKAGE}}
+    kind = {"apiVersion": keys.API_VERSION, "kind": keys.NODEWRIGHT_KIND}
+    created = await client.create(resources.NODEWRIGHT, {**kind, "metadata": {"name": name}, "spec": spec})
+    return {**kind, "name": name, "uid": msgspec.json.decode(created)["metadata"]["uid"], "controller": True}
+
+
+async def _create_node(client: Client, name: str, owners: dict[str, dict[str, Any]]) -> None:
+    states = {keys.node_state_key(cr): {"tuning|1.0.0": {**ENTRY, "run": secrets.token_hex(6)}} for cr in owners}
+    annotations = {key: msgspec.json.encode(state).decode() for key, state in states.items()}
+    meta: dict[str, Any] = {"name": name, "labels": {"kubernetes.io/hostname": name}, "annotations": annotations}
+    await client.create(resources.NODE, {"apiVersion": "v1", "kind": "Node", "metadata": meta})
+    async with asyncio.TaskGroup() as tasks:
+        for cr, owner in owners.items():
+            meta = {
+                "name": keys.node_metadata_configmap_name(cr=cr, node=name),
+                "labels": {keys.NODE_META_LABEL: cr},
+                "ownerReferences": [owner],
+            }
+            data = {configmaps.ANNOTATIONS_FILE: name, configmaps.LABELS_FILE: name, configmaps.PACKAGES_FILE: cr}
+            body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": data}
+            tasks.create_task(client.create(resources.CONFIG_MAP, body, namespace=NAMESPACE))
 
 
 async def edit(cluster: EmbeddedProcess, crs: int, edits: int) -> list[float]:

@@ -43,12 +43,17 @@ MOST_GROWTH: Final = 0.05
 SPARE: Final = 12
 """So many tasks or open files more than at the end of the first quarter may be under way by chance."""
 _OPERATOR: Final = """
-import asyncio, gc, json, runpy, signal, sys
+import asyncio, gc, json, os, runpy, signal, sys
 told = sys.argv.pop(1)
 def tell(*_):
+    tasks = len(asyncio.all_tasks())
+    if child := os.fork():  # a copy counts what is alive: the operator's own garbage is for the operator to collect
+        os.waitpid(child, 0)
+        return
     gc.collect()
     with open(told, "w") as file:
-        json.dump({"tasks": len(asyncio.all_tasks()), "objects": len(gc.get_objects())}, file)
+        json.dump({"tasks": tasks, "objects": len(gc.get_objects())}, file)
+    os._exit(0)
 signal.signal(signal.SIGUSR1, tell)
 runpy.run_module("nodewright.operator", run_name="__main__", alter_sys=True)
 """

@@ -1,8 +1,9 @@
 """The latest results for one node, each with the inputs it was made from. `results` keeps them, `portions` plans from them."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from nodewright.engine.gates.gate import OPEN, Gate
 from nodewright.engine.node.config_changes import ConfigTarget
@@ -12,8 +13,7 @@ from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Reason
 
 
-@dataclass(slots=True, eq=False)
-class NodeRecord:
+class NodeRecord(msgspec.Struct, eq=False, gc=False):
     """The latest results for one node, each with the inputs it was made from.
 
     `outcome` is `current` while it was made from the facts of these inputs.

@@ -95,7 +95,7 @@ def plan_nodes(
             fresh.append(name)
             resting.backlog[name] = Rank(name in refused, _urgency(facts, decision), name)
     writes: list[NodePlan] = []
-    for name in () if first else _due(memory, [name for name in fresh if _is_picked(decisions[name])]):
+    for name in () if first else _due(memory, snapshot, [name for name in fresh if _is_picked(decisions[name])]):
         facts = facts_of[name]
         outcome = _planned(context, records[name], facts, decisions[name], gates.get(name, OPEN), orders)
         memory.unplanned.discard(name)
@@ -129,10 +129,16 @@ def _first_listed(memory: CRResults, awake: Sequence[str], is_restless: Callable
     return first
 
 
-def _due(memory: CRResults, picked: Sequence[str]) -> Collection[str]:
-    """The nodes of the backlog that are planned now: the most urgent, and all that were `picked`."""
+def _due(memory: CRResults, snapshot: Snapshot, picked: Sequence[str]) -> Collection[str]:
+    """The nodes of the backlog that are planned now: the most urgent, and all that were `picked`.
+
+    Nodes that only report fill the writers' queue to two portions: more plans would take memory there and go stale. One always goes,
+    so that the pass has a write to wait for and the next does not follow at once.
+    """
     backlog = memory.resting.backlog
     first = heapq.nsmallest(len(backlog) if memory.at_leisure else MOST_PLANNED, backlog.values())
+    room = len(first) if memory.at_leisure else 2 * MOST_PLANNED - len(snapshot.busy.keys() - snapshot.gate.others)
+    first = [rank for place, rank in enumerate(first) if place < max(1, room) or rank.urgency is not Urgency.REPORTS]
     return dict.fromkeys([*(rank.name for rank in first), *picked])
 
 
@@ -218,10 +224,11 @@ def _urgency(facts: NodeFacts, decision: Decision) -> Urgency:
 
 
 def _stands_by(facts: NodeFacts, decision: Decision) -> bool:
-    """Whether the node was given back before, or waits for its turn. After a pause or a restart thousands of them are planned anew."""
+    """Whether the node was given back before, was never taken, or waits for its turn. After a pause or a restart thousands are."""
     if decision.pick is not None or facts.unfinished or facts.own_cordon or facts.ended or facts.rebooted:
         return False
-    return decision.role is Role.WAITING or (decision.role is Role.DONE and facts.last_status == Status.COMPLETE)
+    is_free = facts.pick is None or facts.last_status == Status.COMPLETE
+    return decision.role is Role.WAITING or (decision.role is Role.DONE and is_free)
 
 
 def _is_picked(decision: Decision) -> bool:

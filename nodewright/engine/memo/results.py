@@ -49,7 +49,7 @@ class CRResults:
     scope: Scope
     selected: dict[str, NodeFacts] = field(default_factory=dict)
     unselected: dict[str, NodeRecord] = field(default_factory=dict)
-    labels: dict[str, list[NodeRecord]] = field(default_factory=dict)
+    labels: dict[str, tuple[NodeRecord, ...]] = field(default_factory=dict)
     metadata_names: set[str] = field(default_factory=set)
     held: Mapping[str, Reason] = field(default_factory=dict)
     configs: Mapping[str, ConfigTarget] = field(default_factory=dict)
@@ -95,7 +95,7 @@ class CRResults:
             if record.selected and (facts is None or not _lasts(facts, current)):
                 continue
             fresh.records[name] = record
-            fresh.labels.setdefault(record.label, []).append(record)
+            fresh.labels[record.label] = (*fresh.labels.get(record.label, ()), record)
             if facts is None:
                 fresh.unselected[name] = record
             else:
@@ -254,7 +254,7 @@ class CRResults:
         if record is None:
             metadata = keys.node_metadata_configmap_name(cr=self.scope.name, node=name)
             record = self.records[name] = NodeRecord(node, keys.label_value(name), metadata)
-            self.labels.setdefault(record.label, []).append(record)
+            self.labels[record.label] = (*self.labels.get(record.label, ()), record)
             self.unselected[name] = record
         selected = selects(self.scope.spec, node) or (
             self.scope.deleting and has_to_uninstall(self.scope.name, self.scope.spec, node)
@@ -289,9 +289,8 @@ class CRResults:
             if record.selected:
                 self._move(record, selected=False)
             del self.unselected[name]
-            self.labels[record.label].remove(record)
-            if not self.labels[record.label]:
-                del self.labels[record.label]
+            if others := tuple(each for each in self.labels.pop(record.label) if each is not record):
+                self.labels[record.label] = others
 
 
 def _timeless(held: Mapping[str, Reason]) -> dict[str, Reason]:

@@ -19,7 +19,7 @@ from nodewright.engine.node.interrupt_group import Group, form_groups
 from nodewright.engine.node.job_views import NO_VIEWS, JobView, NodeJobs, view_jobs
 from nodewright.engine.node.owed import follow_interrupts, needs_cordon, owed_interrupts
 from nodewright.engine.node.progress import PackageFacts, Progress
-from nodewright.engine.node.recording import Ended, failed_for_good, record, speaks_for
+from nodewright.engine.node.recording import Ended, Recorded, failed_for_good, record, speaks_for
 from nodewright.engine.node.stage_warnings import StageWarning, find_stage_warnings
 from nodewright.engine.node.uninstall_lane import follow_cancels, follow_uninstalls, uninstall_facts
 from nodewright.engine.node.unresponsive import find_unresponsive, is_ready
@@ -145,7 +145,7 @@ def evaluate(
     unfinished = bool(at_work)
     before, malformed = _state_of(scope, node, last)
     ignored = node.metadata.labels.get(keys.IGNORE_LABEL) == "true"
-    recorded = record(before, views.own if malformed is None else ())
+    recorded = record(before, views.own) if views.own and malformed is None else Recorded(before, ())
     entries = unsent = recorded.entries
     packages: tuple[PackageFacts, ...] = ()
     group: Group | None = None

@@ -35,7 +35,7 @@ class Role(Enum):
     DONE = auto()  # complete, nothing to decide
 
 
-class Decision(msgspec.Struct, frozen=True):
+class Decision(msgspec.Struct, frozen=True, gc=False):
     """What a node may do in this pass. `pick` is what its annotation has to be (None: as it is or none); `reason`
     says why it does not move."""
 

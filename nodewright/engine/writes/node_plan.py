@@ -51,7 +51,8 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     )
     wakes: list[float] = [moment for moment in moments if moment > context.now]
     starts = plan_starts(context, facts, decision, gate, wakes)
-    entries = {**facts.entries, **owed_after_reset(facts, decision), **starts.entries}
+    changed = {**owed_after_reset(facts, decision), **starts.entries}
+    entries = {**facts.entries, **changed} if changed else facts.entries
     status = node_status(facts, decision, context.mode)
     deletes = job_deletes(context, facts, decision, gate, wakes)
     own_pick = decision.pick or (facts.pick if facts.pick is not None and (facts.pick.over or facts.involved) else None)

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 import msgspec
 
 from nodewright.model.objects import ConfigMap
+from nodewright.model.texts import shared
 
 _DIGEST_BYTES = 12
 
@@ -42,5 +43,6 @@ class DigestedConfigMap(ConfigMap, frozen=True, rename="camel"):
 
     def __post_init__(self) -> None:
         if not isinstance(self.data, Digests):
-            kept = Digests({key: digest(text) for key, text in self.data.items()})
+            kept = Digests({key: shared(digest(text)) for key, text in self.data.items()})
             msgspec.structs.force_setattr(self, "data", kept)
+            self.metadata.share_texts()

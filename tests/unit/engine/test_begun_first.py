@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from nodewright.engine.memo import portions
-from nodewright.engine.memo.portions import MOST_PICKED
+from nodewright.engine.memo.portions import MOST_PICKED, MOST_PLANNED
 from nodewright.model.node_plan import NodePlan, Urgency
 from nodewright.model.plan import Plan
 from tests.unit.engine.test_bounded_passes import first_plan
@@ -73,6 +73,25 @@ def test_nobody_is_picked_while_the_writes_of_as_many_are_under_way() -> None:
         del world.busy[plan.node.metadata.name]
     world.apply(CR_NAME, Plan(nodes=tuple(picked[:30])))
     assert len([plan for plan in world.plan().nodes if plan.creates]) == 30
+
+
+@pytest.mark.parametrize(("being_written", "planned"), [(100, 100), (170, 30), (200, 1), (250, 1)])
+def test_reports_wait_in_the_engine_while_the_writers_have_enough(being_written: int, planned: int) -> None:
+    """A pause concerns every node; as plans in a queue, thousands of them would take memory and go stale."""
+    assert MOST_PLANNED == 100
+    world = world_of(360, interruptionBudget={"count": 1})
+    world.settle(limit=100)
+    world.order(pause="true")
+    world.busy = dict.fromkeys(list(world.nodes)[-being_written:])
+    plan = first_plan(world)
+    reports = named(plan.nodes, Urgency.REPORTS)
+    assert len(plan.nodes) == planned
+    assert len(reports) == planned - 1
+    assert plan.nodes[0].suspends
+    assert plan.wake_at == world.now
+    world.busy = {}
+    world.settle(limit=100)
+    assert set(world.statuses().values()) == {"paused"}
 
 
 def test_a_definite_outcome_gives_back_as_a_completion_does() -> None:
