@@ -16,7 +16,7 @@ import semver
 from nodewright.api.status import Stage as Stage
 from nodewright.api.status import State as State
 from nodewright.api.versions import LONGEST_VERSION
-from nodewright.model.texts import shorten
+from nodewright.model.texts import shared, shorten
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
@@ -99,8 +99,8 @@ def parse(text: str | None) -> NodeState | Malformed:
     except _UNREADABLE as error:
         return _malformed(f"not a JSON object: {error}")
     entries: dict[str, Entry] = {}
-    for key, raw in outer.items():
-        written = bytes(raw)
+    for written_key, raw in outer.items():
+        key, written = shared(written_key), bytes(raw)
         known = _known_entries.get((key, written))
         if known is None:
             entry = _parse_entry(key, msgspec.Raw(written))  # a part of `raw` would keep the whole text
@@ -133,20 +133,20 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
         return _malformed(f"entry {key!r} has version {written!r}")
     try:
         return Entry(
-            name=name,
-            version=version,
-            image=_text(known, "image"),
+            name=shared(name),
+            version=shared(version),
+            image=shared(_text(known, "image")),
             stage=Stage(known.get("stage", "")),
             state=State(known.get("state", "unknown")),
             restarts=_number(known, "restarts"),
-            container_sha=_text(known, "containerSHA"),
+            container_sha=shared(_text(known, "containerSHA")),
             interrupt_pending=known.get("interruptPending") is True,
             run=_text(known, "run"),
             generation=_number(known, "generation"),
             config_keys=_texts(known, "configKeys"),
             uninstall_interrupt=fields["uninstallInterrupt"] if "uninstallInterrupt" in known else None,
             before_uninstall=fields["beforeUninstall"] if "beforeUninstall" in known else None,
-            config=_text(known, "config"),
+            config=shared(_text(known, "config")),
             boot_id=_text(known, "bootId"),
             other=tuple((k, bytes(v)) for k, v in fields.items() if k not in _KNOWN),
         )

@@ -229,11 +229,9 @@ class StatusWriter:
         whole = draft.whole if lane.is_truncated else None
         self._published(name, status if whole is None else {**whole(), "conditions": status["conditions"]})
         _tell(name, lane, draft.long_lists())
-        before = nesting.decode(current.status)
-        patch = difference(before if isinstance(before, dict) else {}, status)
-        if not patch:
+        encoded = _patch(current, status)
+        if not encoded:
             return
-        encoded = msgspec.json.encode(patch)
         if encoded == lane.fruitless and anyio.current_time() < lane.fruitless_until:
             return
         target = Target(api_resources.NODEWRIGHT, self._stores.nodewrights, name, current.metadata.uid)
@@ -256,6 +254,13 @@ class StatusWriter:
         lane.fruitless = encoded if written.metadata.resource_version == version else b""
         lane.fruitless_until = anyio.current_time() + FRUITLESS_SECONDS
         _tell_pruned(name, lane, status, written)
+
+
+def _patch(current: NodeWrightObject, status: Mapping[str, Any]) -> bytes:
+    """The merge patch from the stored status to this one; empty if they say the same. The decoded one is not held during the write."""
+    before = nesting.decode(current.status)
+    patch = difference(before if isinstance(before, dict) else {}, status)
+    return msgspec.json.encode(patch) if patch else b""
 
 
 def _body(source: NodeWrightObject, patch: bytes, version: str | None = None) -> bytes:
