@@ -204,9 +204,8 @@ class Exchange:
                 try:
                     raise error
                 finally:
-                    del (
-                        error
-                    )  # or error and frame are a cycle, which keeps all that the callers hold until a collection
+                    # Its traceback holds this frame: that cycle would keep the callers' locals alive.
+                    del error
             # Jitter only upwards: never earlier than the server asked for.
             await self._clock.sleep(wait * (1.0 + 0.25 * random.random()))
 

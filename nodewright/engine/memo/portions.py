@@ -132,8 +132,8 @@ def _first_listed(memory: CRResults, awake: Sequence[str], is_restless: Callable
 def _due(memory: CRResults, snapshot: Snapshot, picked: Sequence[str]) -> Collection[str]:
     """The nodes of the backlog that are planned now: the most urgent, and all that were `picked`.
 
-    Nodes that only report fill the writers' queue to two portions: more plans would take memory there and go stale. One always goes,
-    so that the pass has a write to wait for and the next does not follow at once.
+    Backpressure: nodes that only need a status update are held back once `2 * MOST_PLANNED` nodes are being written, since queued plans
+    take memory and go stale. One node is always planned, so that the pass has a write to wait for and does not spin.
     """
     backlog = memory.resting.backlog
     first = heapq.nsmallest(len(backlog) if memory.at_leisure else MOST_PLANNED, backlog.values())
