@@ -33,7 +33,7 @@ from nodewright.operator.admission.serving import SERVICE
 from nodewright.simulator.installation import NAMESPACE, install
 from nodewright.simulator.processes import Processes
 from tests.benchmarks import probes
-from tests.benchmarks.cases import HEARTBEAT_SECONDS, STEP_SECONDS, Case
+from tests.benchmarks.cases import KUBELETS, Case
 from tests.benchmarks.floor_run import wait_untainted
 from tests.benchmarks.operator_process import start_with_webhooks, wait_leading
 from tests.benchmarks.rollout import roll_out
@@ -205,8 +205,7 @@ def measure(nodes: int, at_once: int, quiet_seconds: float, replicas: int) -> tu
     case = Case(name=str(nodes), nodes=nodes)
     with ControlPlane(**case.kcm_limits()) as cluster, Processes() as processes:
         kubeconfig = install(cluster)
-        timing = ["--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS)]
-        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=nodes, arguments=timing)
+        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=nodes, arguments=KUBELETS)
         started = [start_with_webhooks(processes, kubeconfig, name="operator")]
         wait_leading(cluster, processes, within=60.0)
         started += [start_with_webhooks(processes, kubeconfig, name=f"standby-{each}") for each in range(1, replicas)]

@@ -28,7 +28,7 @@ from nodewright.simulator.installation import install
 from nodewright.simulator.processes import Processes
 from tests.benchmarks import probes, timed_operator
 from tests.benchmarks.admission import percentile
-from tests.benchmarks.cases import HEARTBEAT_SECONDS, PACKAGES, STEP_SECONDS, Case
+from tests.benchmarks.cases import KUBELETS, PACKAGES, Case
 from tests.benchmarks.floor_run import wait_untainted
 from tests.benchmarks.handover import hand_over
 from tests.benchmarks.operator_process import free_ports, start_operator, wait_leading
@@ -108,14 +108,17 @@ def _lag(port: int, percent: float) -> float:
     return next(le for le, count in buckets if count >= total * percent / 100)
 
 
-def measure(case: Case) -> list[tuple[str, str]]:
-    """What was measured, line by line."""
+def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
+    """What was measured, line by line. `retain` is the operator's `JOB_RETAIN`, if not its default."""
     with ControlPlane(**case.kcm_limits()) as cluster, Processes() as processes:
         kubeconfig = install(cluster)
-        timing = ["--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS)]
-        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=timing, within=900.0)
+        kubelets = processes.start_kubelets(
+            cluster.admin_kubeconfig, nodes=case.nodes, arguments=KUBELETS, within=900.0
+        )
         (port,) = free_ports(1)
         settings = {"METRICS_PORT": f"127.0.0.1:{port}", "METRICS_SECURE": "false"}
+        if retain is not None:
+            settings["JOB_RETAIN"] = str(retain)
         operator = start_operator(
             processes,
             kubeconfig,
@@ -153,12 +156,13 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.fleet", description=__doc__)
     parser.add_argument("--nodes", type=int, default=5000)
     parser.add_argument("--packages", type=int, default=3, choices=range(1, len(PACKAGES) + 1))
+    parser.add_argument("--retain", type=int, help="JOB_RETAIN; halve it with the nodes for the same work a node")
     options = parser.parse_args(arguments)
     case = Case(name="fleet", nodes=options.nodes, packages=options.packages)
     console = Console(highlight=False, width=None if sys.stdout.isatty() else 160)
     console.print(probes.machine())
     table = Table("", f"{case.nodes} nodes, {case.jobs} Jobs")
-    for row in measure(case):
+    for row in measure(case, retain=options.retain):
         table.add_row(*row)
     console.print(table)
     return 0

@@ -8,8 +8,9 @@ import msgspec
 from controller_runtime.testing.control_plane import ControlPlane
 from nodewright.simulator.installation import install
 from nodewright.simulator.processes import ProcessError, Processes
+from tests import audit_log
 from tests.benchmarks import probes
-from tests.benchmarks.cases import HEARTBEAT_SECONDS, STEP_SECONDS, Case
+from tests.benchmarks.cases import COMPARED_KUBELETS, Case
 from tests.benchmarks.floor import FloorResult
 
 
@@ -25,6 +26,11 @@ def start_workloads(case: Case, processes: Processes, kubeconfig: Path) -> None:
         if time.monotonic() > deadline:
             raise ProcessError(f"the workload pods do not run.\n{processes.log_tail('workloads')}")
         time.sleep(0.1)
+
+
+def pod_statuses(cluster: ControlPlane) -> int:
+    """How many statuses of pods the kubelets wrote: most of what a rollout asks of the API server."""
+    return audit_log.count(audit_log.requests_of(cluster.audit_log, "admin"))["patch pods/status"]
 
 
 def wait_untainted(case: Case, cluster: ControlPlane) -> None:
@@ -50,14 +56,14 @@ class MeasuredFloor(msgspec.Struct, kw_only=True):
     servers_cpu_seconds: dict[str, float]
     all_cpu_seconds: float
     strangers: float
+    pod_statuses: int
 
 
 def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
     """Run it, with the contract's other writes or with Jobs alone. Raises ProcessError when it fails, or when a Job did."""
     with ControlPlane(audit=True, **case.kcm_limits()) as cluster, Processes() as processes:
         kubeconfig = install(cluster)
-        timing = ["--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS)]
-        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=timing)
+        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=COMPARED_KUBELETS)
         start_workloads(case, processes, cluster.admin_kubeconfig)
         wait_untainted(case, cluster)
         meter = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets})
@@ -74,6 +80,7 @@ def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
                 raise ProcessError(f"the floor of case {case.name} does not end.\n{processes.log_tail('floor')}")
             time.sleep(0.1)
         cpu_during, strangers = meter.read(), meter.strangers(0.0)
+        statuses = pod_statuses(cluster)
         if processes.exit_code("floor") != 0:
             raise ProcessError(f"the floor of case {case.name} failed.\n{processes.log_tail('floor')}")
         result = msgspec.json.decode(processes.log("floor").read_bytes().splitlines()[-1], type=FloorResult)
@@ -85,4 +92,5 @@ def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
         servers_cpu_seconds=cpu_during,
         all_cpu_seconds=sum(cpu_during.values()) + result.cpu_seconds,
         strangers=strangers,
+        pod_statuses=statuses,
     )

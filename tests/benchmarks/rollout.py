@@ -18,8 +18,8 @@ from nodewright.simulator.installation import NAMESPACE, SERVICE_ACCOUNT, instal
 from nodewright.simulator.processes import Processes
 from tests import audit_log
 from tests.benchmarks import probes
-from tests.benchmarks.cases import HEARTBEAT_SECONDS, STEP_SECONDS, Case
-from tests.benchmarks.floor_run import start_workloads, wait_untainted
+from tests.benchmarks.cases import COMPARED_KUBELETS, Case
+from tests.benchmarks.floor_run import pod_statuses, start_workloads, wait_untainted
 from tests.benchmarks.operator_process import start_operator, wait_leading
 
 USER = f"system:serviceaccount:{NAMESPACE}:{SERVICE_ACCOUNT}"
@@ -65,6 +65,7 @@ class RolloutResult(msgspec.Struct, kw_only=True):
     servers_cpu_seconds: dict[str, float]
     all_cpu_seconds: float
     strangers: float
+    pod_statuses: int
     writes_per_node: float
     late_writes: dict[str, int]
 
@@ -77,8 +78,7 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
     """
     with ControlPlane(audit=True, **case.kcm_limits()) as cluster, Processes() as processes:
         kubeconfig = install(cluster)
-        timing = ["--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS)]
-        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=timing)
+        kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=COMPARED_KUBELETS)
         start_workloads(case, processes, cluster.admin_kubeconfig)
         operator = start_operator(processes, kubeconfig, profile=profile)
         wait_leading(cluster, processes, within=60.0)
@@ -96,6 +96,7 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
         idle_ended = time.time()
         peak = probes.peak_rss_mib(operator)
         requests = audit_log.requests_of(cluster.audit_log, USER)
+        statuses = pod_statuses(cluster)
         if profile is not None:
             processes.stop("operator")
     rollout = [one for one in requests if one.received < idle_began]
@@ -114,6 +115,7 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
         servers_cpu_seconds=cpu_during,
         all_cpu_seconds=sum(cpu_during.values()) + cpu_at_complete,
         strangers=strangers,
+        pod_statuses=statuses,
         late_writes=_sorted(late),
         writes_per_node=sum(one.is_write for one in rollout) / case.nodes,
     )

@@ -53,6 +53,7 @@ async def _serve(options: argparse.Namespace) -> None:
                 timing=Timing(step_seconds=options.step_seconds, speed=options.speed),
                 heartbeat_seconds=options.heartbeat_seconds,
                 lease_seconds=options.lease_seconds,
+                every_status=options.every_status,
             )
             serving = asyncio.create_task(kubelets.run(), name="kubelets")
             waiting = asyncio.create_task(_say_ready(kubelets), name="ready")
@@ -85,6 +86,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--speed", type=float, default=1.0, help="divides the kubelets' own delays (back-off, observation, boot)")
     add("--heartbeat-seconds", type=float, default=10.0, help="node status heartbeats; 0 is off")
     add("--lease-seconds", type=float, default=0.0, help="node lease heartbeats; 0 is off")
+    add("--every-status", action="store_true", help="write each status of a pod, also when a newer one is there")
     add(
         "--rule",
         action="append",

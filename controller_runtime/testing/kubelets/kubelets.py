@@ -65,13 +65,19 @@ class Kubelets:
         timing: Timing | None = None,
         heartbeat_seconds: float = 10.0,
         lease_seconds: float = 0.0,
+        every_status: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        """`namespace` None serves the pods of all namespaces. Must be made while the loop runs. Heartbeats of 0 s are off."""
+        """`namespace` None serves the pods of all namespaces. Must be made while the loop runs. Heartbeats of 0 s are off.
+
+        All nodes share the writers, so under load a pod's whole life may be folded into one write, which spares the API server work that real
+        kubelets would give it. With `every_status` nothing is folded.
+        """
         clock = clock or SystemClock()
         self._first_nodes = tuple(nodes)
         self._template = template or NodeTemplate()
         self._timing = timing or Timing()
+        self._every_status = every_status
         self._rules = RuleSet(tuple(rules))
         self.ledger = ledger or Ledger()
         self._loop = asyncio.get_running_loop()
@@ -271,6 +277,8 @@ class Kubelets:
         before = run.revision
         run.advance(self._loop.time())
         if run.revision != before:
+            if self._every_status:
+                self._reports[uid].queue(self._loop.time())
             self._writes.add(uid)
         self._timers.set(uid, run.wake_at)
         if run.reboot_wanted:
@@ -328,10 +336,12 @@ class Kubelets:
         node = None if run is None else self._nodes.get(run.pod.spec.node_name)
         if run is None or node is None or not node.up:
             return
-        revision = run.revision
-        if not await self._requests.report(run, self._reports[uid], self._loop.time()) or run.revision != revision:
+        revision, report = run.revision, self._reports[uid]
+        if not await self._requests.report(run, report, self._loop.time()) or run.revision != revision:
             return  # gone, or changed meanwhile and therefore in the queue again
-        if run.ended:
+        if report.is_behind:
+            self._writes.add(uid)
+        elif run.ended:
             if run.deletion_wanted:
                 await self._requests.delete(run.pod)
             self._finished.add(uid)

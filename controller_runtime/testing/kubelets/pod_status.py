@@ -4,6 +4,7 @@ Pure. Conditions are merged by type and container statuses replaced as a list: t
 and why a patch names only the conditions that changed.
 """
 
+from collections import deque
 from typing import Any
 
 import msgspec
@@ -26,9 +27,23 @@ class StatusReport:
         self._written: Status = {}
         self._conditions: dict[str, Status] = {}
         self._overwritten = False
+        self._queued: deque[bytes] = deque()
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether a queued patch has yet to be written."""
+        return bool(self._queued)
+
+    def queue(self, now: float) -> None:
+        """Have the present state written by a patch of its own, however late its turn comes."""
+        if (body := self._news(now)) is not None:
+            self._queued.append(body)
 
     def patch(self, now: float) -> bytes | None:
-        """The strategic merge patch from the last one to the present state; None when there is nothing new. It counts as written."""
+        """The oldest queued strategic merge patch, else the one to the present state; None when there is nothing new. It counts as written."""
+        return self._queued.popleft() if self._queued else self._news(now)
+
+    def _news(self, now: float) -> bytes | None:
         wanted = render(self._run, host_ip=self._host_ip)
         body = {key: value for key, value in wanted.items() if self._written.get(key) != value}
         for key in (
@@ -47,6 +62,7 @@ class StatusReport:
         """The last patch may not have arrived: the next one says everything."""
         self._written = {}
         self._conditions = {}
+        self._queued.clear()
 
     def repeat_conditions(self) -> None:
         """Somebody else wrote a condition of ours: the next patch says all of them as they are and were."""

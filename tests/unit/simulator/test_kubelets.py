@@ -71,9 +71,29 @@ async def test_what_changes_during_a_write_is_written_too(slow: float) -> None:
         assert api.phase("p") == "Succeeded"
 
 
-async def test_a_lost_answer_and_a_refused_write_are_made_good() -> None:
+async def statuses_written(*, slow: float, every_status: bool) -> int:
+    """Of forty pods that start together, more than there are writers."""
+    api, names = FakeApi(), [f"p{number}" for number in range(40)]
+    async with serving(api, every_status=every_status) as kubelets:
+        api.slow = slow
+        for name in names:
+            add_pod(api, name, job=name)
+        await asyncio.sleep(120)
+        assert {api.phase(name) for name in names} == {"Succeeded"}
+        return kubelets.patches
+
+
+@pytest.mark.parametrize("slow", [0.25, 3.0])
+async def test_with_every_status_a_slow_server_is_spared_no_write(slow: float) -> None:
+    unhindered = await statuses_written(slow=0.0, every_status=False)
+    assert await statuses_written(slow=slow, every_status=False) < unhindered
+    assert await statuses_written(slow=slow, every_status=True) == unhindered
+
+
+@pytest.mark.parametrize("every_status", [False, True])
+async def test_a_lost_answer_and_a_refused_write_are_made_good(every_status: bool) -> None:
     api = FakeApi()
-    async with serving(api) as kubelets:
+    async with serving(api, every_status=every_status) as kubelets:
         api.lose, api.refuse = 2, 3
         add_pod(api)
         await asyncio.sleep(30)
