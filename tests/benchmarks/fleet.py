@@ -129,7 +129,8 @@ def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
         wait_leading(cluster, processes, within=120.0)
         wait_untainted(case, cluster)
         meter, ends = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets}), Ends(case.chain[-1])
-        wall = asyncio.run(_rollout(case, cluster, processes, ends))
+        with probes.Calibration() as calibration:
+            wall = asyncio.run(_rollout(case, cluster, processes, ends))
         cpu, servers = probes.cpu_seconds(operator), meter.read()
         found = cluster.request("GET", resources.NODEWRIGHT.path(CR))
         assert found is not None
@@ -139,6 +140,7 @@ def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
             ("operator's CPU", f"{cpu:.0f} s"),
             ("others' CPU", ", ".join(f"{name} {seconds:.0f}" for name, seconds in servers.items())),
             ("strangers", f"{meter.strangers(cpu):.2f} cores (the observer among them)"),
+            ("calibration", f"{calibration.milliseconds:.2f} ms"),
             ("operator's peak memory", f"{probes.peak_rss_mib(operator):.0f} MiB"),
             (
                 "event loop late by",

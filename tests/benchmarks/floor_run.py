@@ -57,6 +57,7 @@ class MeasuredFloor(msgspec.Struct, kw_only=True):
     all_cpu_seconds: float
     strangers: float
     pod_statuses: int
+    calibration_ms: float
 
 
 def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
@@ -75,10 +76,11 @@ def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
         arguments += ["--records"] if records else []
         processes.start("floor", ["-m", "tests.benchmarks.floor", *arguments])
         deadline = time.monotonic() + case.deadline_seconds + 60.0
-        while processes.exit_code("floor") is None:
-            if time.monotonic() > deadline:
-                raise ProcessError(f"the floor of case {case.name} does not end.\n{processes.log_tail('floor')}")
-            time.sleep(0.1)
+        with probes.Calibration() as calibration:
+            while processes.exit_code("floor") is None:
+                if time.monotonic() > deadline:
+                    raise ProcessError(f"the floor of case {case.name} does not end.\n{processes.log_tail('floor')}")
+                time.sleep(0.1)
         cpu_during, strangers = meter.read(), meter.strangers(0.0)
         statuses = pod_statuses(cluster)
         if processes.exit_code("floor") != 0:
@@ -93,4 +95,5 @@ def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
         all_cpu_seconds=sum(cpu_during.values()) + result.cpu_seconds,
         strangers=strangers,
         pod_statuses=statuses,
+        calibration_ms=calibration.milliseconds,
     )

@@ -1,10 +1,14 @@
 """What the kernel knows of processes and of this machine, read from /proc (Linux)."""
 
+import json
 import os
 import platform
+import threading
 import time
 from collections.abc import Mapping
 from pathlib import Path
+from statistics import fmean
+from typing import Self
 
 _TICKS = os.sysconf("SC_CLK_TCK")
 _PROC = Path("/proc")
@@ -50,6 +54,41 @@ class Meter:
         """How many cores were busy on average with what is not ours, beside `known` seconds of ours that are not in `read`."""
         ours = sum(self.read().values()) + known
         return max(0.0, busy_seconds() - self._busy - ours) / (time.monotonic() - self._began)
+
+
+class Calibration:
+    """How fast the machine is during a `with` block: the CPU time of a fixed piece of work, four times a second.
+
+    On a shared host the same work takes up to a third more CPU from one minute to the next, in all processes alike.
+    """
+
+    def __init__(self) -> None:
+        self._samples: list[float] = []
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._sample, name="calibration")
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ended.set()
+        self._thread.join()
+
+    @property
+    def milliseconds(self) -> float:
+        """The mean, after the block; more is slower."""
+        return fmean(self._samples) * 1000
+
+    def _sample(self) -> None:
+        document = {str(number): {"items": [number, str(number)] * 5} for number in range(300)}
+        while True:
+            begun = time.thread_time()
+            for _ in range(2):
+                json.loads(json.dumps(document))
+            self._samples.append(time.thread_time() - begun)
+            if self._ended.wait(0.25):
+                return
 
 
 def servers_of(folder: Path) -> dict[str, int]:

@@ -62,7 +62,15 @@ def _cluster_cpu(results: Sequence[CaseResult]) -> Table:
     )
     table.add_column("case", justify="right")
     names = list(results[0].rollout.servers_cpu_seconds) if results else []
-    for name in (*names, "operator / floor script", "all", "ratio", "strangers, cores", "pod statuses written"):
+    for name in (
+        *names,
+        "operator / floor script",
+        "all",
+        "ratio",
+        "strangers, cores",
+        "pod statuses",
+        "calibration ms",
+    ):
         table.add_column(name, justify="right")
     for result in results:
         ours, floors = result.rollout.servers_cpu_seconds, result.floor.servers_cpu_seconds
@@ -73,6 +81,7 @@ def _cluster_cpu(results: Sequence[CaseResult]) -> Table:
         cells.append(f"{result.cpu_ratio:.2f}")
         cells.append(f"{result.rollout.strangers:.1f} / {result.floor.strangers:.1f}")
         cells.append(f"{result.rollout.pod_statuses} / {result.floor.pod_statuses}")
+        cells.append(f"{result.rollout.calibration_ms:.2f} / {result.floor.calibration_ms:.2f}")
         table.add_row(result.case.name, *cells)
     return table
 

@@ -50,7 +50,7 @@ class RolloutResult(msgspec.Struct, kw_only=True):
     `cpu_seconds` is the operator's from its start until `complete` and the settling after it; `start_cpu_seconds` of that was gone
     before the CR was applied. `late_writes` came after `complete` was published. `servers_cpu_seconds` is what the cluster's own
     processes took while the rollout ran, `all_cpu_seconds` with the operator's until then. `strangers` is how many cores other programs
-    of this machine kept busy meanwhile.
+    of this machine kept busy meanwhile, `calibration_ms` how slow the machine was (`probes.Calibration`).
     """
 
     wall_seconds: float
@@ -66,6 +66,7 @@ class RolloutResult(msgspec.Struct, kw_only=True):
     all_cpu_seconds: float
     strangers: float
     pod_statuses: int
+    calibration_ms: float
     writes_per_node: float
     late_writes: dict[str, int]
 
@@ -85,7 +86,8 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
         wait_untainted(case, cluster)
         meter = probes.Meter({**probes.servers_of(cluster.folder), "kubelets": kubelets})
         start_cpu = probes.cpu_seconds(operator)
-        wall = asyncio.run(roll_out(case, cluster, processes))
+        with probes.Calibration() as calibration:
+            wall = asyncio.run(roll_out(case, cluster, processes))
         cpu_during, cpu_at_complete = meter.read(), probes.cpu_seconds(operator) - start_cpu
         strangers = meter.strangers(cpu_at_complete)
         late = _settle(cluster)
@@ -116,6 +118,7 @@ def measure_rollout(case: Case, *, idle_seconds: float, profile: Path | None = N
         all_cpu_seconds=sum(cpu_during.values()) + cpu_at_complete,
         strangers=strangers,
         pod_statuses=statuses,
+        calibration_ms=calibration.milliseconds,
         late_writes=_sorted(late),
         writes_per_node=sum(one.is_write for one in rollout) / case.nodes,
     )

@@ -70,8 +70,8 @@ class Kubelets:
     ) -> None:
         """`namespace` None serves the pods of all namespaces. Must be made while the loop runs. Heartbeats of 0 s are off.
 
-        All nodes share the writers, so under load a pod's whole life may be folded into one write, which spares the API server work that real
-        kubelets would give it. With `every_status` nothing is folded.
+        All nodes share the writers, so under load a pod's whole life may be folded into one write, which spares the API server work that
+        real kubelets would give it. With `every_status` nothing is folded.
         """
         clock = clock or SystemClock()
         self._first_nodes = tuple(nodes)

@@ -40,7 +40,7 @@ class StatusReport:
             self._queued.append(body)
 
     def patch(self, now: float) -> bytes | None:
-        """The oldest queued strategic merge patch, else the one to the present state; None when there is nothing new. It counts as written."""
+        """The oldest queued strategic merge patch, else the one to the present state; None without news. It counts as written."""
         return self._queued.popleft() if self._queued else self._news(now)
 
     def _news(self, now: float) -> bytes | None:
