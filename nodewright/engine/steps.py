@@ -17,7 +17,7 @@ from nodewright.engine.memo.results import CRResults
 from nodewright.engine.node.boot_changes import NO_BOOTS, follow_boots
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.stage_warnings import StageWarning
-from nodewright.engine.published.pass_result import CompartmentResult, PassResult, long_lists
+from nodewright.engine.published.pass_result import CompartmentResult, PassResult, is_ending, long_lists
 from nodewright.engine.published.status import build_status, cr_status, least_status, whole_status
 from nodewright.engine.rollout.batch_size import BatchState
 from nodewright.engine.rollout.cohorts import Cohort
@@ -135,6 +135,7 @@ def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> 
         lambda: build_status(result, whole()),
         urgent=urgent or at_once,
         at_once=at_once,
+        is_ending=is_ending(result),
         long_lists=lambda: long_lists(result),
         whole=lambda: whole().fields,
         least=lambda: least_status(result),

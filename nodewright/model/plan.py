@@ -27,6 +27,8 @@ class StatusDraft:
     build: Callable[[], dict[str, Any]]
     urgent: bool = False
     at_once: bool = False
+    is_ending: bool = False
+    """Every node in progress runs its last stage: an evaluation or a new CR Status may be about to follow."""
     long_lists: Callable[[], Mapping[str, tuple[str, ...]]] = dict
     whole: Callable[[], Mapping[str, Any]] | None = None
     """The status, conditions aside, before anything was left out for its size (CON-6): what metrics count (OBS-1)."""

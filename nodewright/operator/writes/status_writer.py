@@ -40,6 +40,9 @@ cost grows with the whole status, however little of it changed."""
 SETTLE_SECONDS: Final = 0.2
 """How long progress is held back even in a small status. The pass that completes a batch's last node is followed by the one that
 evaluates the batch, whose status would otherwise have to wait a second."""
+ENDING_SECONDS: Final = 2.0
+"""The debounce while all nodes in progress run their last stage, for `LONGEST` at most. A write of progress in a batch's last second
+would keep its evaluation, and with it the next batch, waiting for the rest of that second."""
 LONGEST: Final = 7.0
 """Seconds between two writes of the largest status. A truncated one keeps that pace: it is built from all nodes, however little is left."""
 LISTED_WHOLE: Final = 100
@@ -180,8 +183,10 @@ class StatusWriter:
         if offer.changed:
             return max(lane.last_write + SHORTEST, lane.not_before)
         pause = max(self._progress_seconds, size / BYTES_PER_SECOND, LONGEST if lane.is_truncated else 0.0)
-        patience = 0.0 if offer.is_edit else min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), LONGEST)
-        settled = min(offer.at + SHORTEST, offer.since + patience)
+        quiet, patience = SHORTEST, min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), LONGEST)
+        if offer.draft.is_ending:
+            quiet, patience = ENDING_SECONDS, LONGEST
+        settled = min(offer.at + quiet, offer.since + (0.0 if offer.is_edit else patience))
         return max(lane.last_write + pause, settled, lane.not_before)
 
     async def _write(self, name: str, lane: _Lane) -> None:

@@ -16,7 +16,7 @@ from controller_runtime.transport import InternalError, TransportError
 from controller_runtime.transport.errors import Status, api_error
 from nodewright.model.plan import FinalizerChange, Plan, StatusDraft
 from nodewright.operator.caches import api_resources
-from nodewright.operator.writes.status_writer import LISTED_WHOLE, SETTLE_SECONDS
+from nodewright.operator.writes.status_writer import ENDING_SECONDS, LISTED_WHOLE, LONGEST, SETTLE_SECONDS
 from tests.unit.operator.benchtop import Bench, make_bench
 from tests.unit.operator.fake_api import refusal
 
@@ -27,11 +27,19 @@ class Draft:
     """A draft that counts how often it was built."""
 
     def __init__(
-        self, status: str = "in_progress", *, urgent: bool = False, at_once: bool = False, **fields: Any
+        self,
+        status: str = "in_progress",
+        *,
+        urgent: bool = False,
+        at_once: bool = False,
+        is_ending: bool = False,
+        **fields: Any,
     ) -> None:
         self.built = 0
         self._fields = {"status": status, **fields}
-        self.draft = StatusDraft(cr_status=status, build=self._build, urgent=urgent, at_once=at_once)
+        self.draft = StatusDraft(
+            cr_status=status, build=self._build, urgent=urgent, at_once=at_once, is_ending=is_ending
+        )
 
     def _build(self) -> dict[str, Any]:
         self.built += 1
@@ -227,6 +235,33 @@ async def test_an_evaluation_does_not_wait_for_the_progress_of_the_pass_before_i
     await offer(bench, Draft(rollout=2, urgent=True))
     assert status(bench)["rollout"] == 2
     assert len(writes(bench)) == 2
+
+
+@pytest.mark.parametrize("apart", [0.3, 0.9, 1.5])
+async def test_an_evaluation_does_not_wait_for_the_nodes_that_completed_just_before(bench: Bench, apart: float) -> None:
+    """ROL-11, CON-6: each batch began up to a second late."""
+    bench.add_cr()
+    await offer(bench, Draft())
+    await anyio.sleep(5)
+    for number in range(4):
+        await offer(bench, Draft(rollout=number, is_ending=True))
+        await anyio.sleep(apart)
+    await offer(bench, Draft(rollout=9, urgent=True))
+    assert status(bench)["rollout"] == 9
+    assert len(writes(bench)) == 2
+
+
+async def test_a_last_stage_that_takes_long_is_shown_all_the_same(bench: Bench) -> None:
+    """CON-6: when nothing more changes, and also when something always does."""
+    bench.add_cr()
+    await offer(bench, Draft())
+    await offer(bench, Draft(rollout=1, is_ending=True))
+    await anyio.sleep(ENDING_SECONDS)
+    assert status(bench)["rollout"] == 1
+    for _ in range(int(LONGEST)):
+        await offer(bench, Draft(rollout=2, is_ending=True))
+        await anyio.sleep(1)
+    assert status(bench)["rollout"] == 2
 
 
 async def test_a_slow_server_gets_no_two_writes_within_a_second(bench: Bench) -> None:
