@@ -12,6 +12,7 @@ import re
 import sys
 import time
 import urllib.request
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 import msgspec
@@ -74,10 +75,10 @@ class Ends:
         if change.new is not None and change.new.metadata.annotations.get(keys.status_key(CR)) == "complete":
             self.complete.setdefault(change.new.metadata.name, time.monotonic())
 
-    @property
-    def delays(self) -> list[float]:
-        """Seconds between the two; a node that was seen first counts as 0."""
-        return [max(0.0, self.complete[name] - ended) for name, ended in self.last_job.items() if name in self.complete]
+    def delays(self, complete: Mapping[str, float]) -> str:
+        """The seconds from each node's last Job to its moment in `complete`; a node that came first counts as 0."""
+        delays = [max(0.0, complete[name] - ended) for name, ended in self.last_job.items() if name in complete]
+        return f"p50 {percentile(delays, 50):.2f}, p99 {percentile(delays, 99):.2f} s ({len(delays)} nodes)"
 
 
 async def _rollout(case: Case, cluster: ControlPlane, processes: Processes, ends: Ends) -> float:
@@ -134,7 +135,6 @@ def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
         cpu, servers = probes.cpu_seconds(operator), meter.read()
         found = cluster.request("GET", resources.NODEWRIGHT.path(CR))
         assert found is not None
-        delays = ends.delays
         rows = [
             ("wall", f"{wall:.0f} s, {case.jobs / wall:.1f} Jobs a second"),
             ("operator's CPU", f"{cpu:.0f} s"),
@@ -147,7 +147,8 @@ def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
                 f"p50 {_lag(port, 50):g}, p99 {_lag(port, 99):g}, all {_lag(port, 100):g} s at most",
             ),
             ("planning", timed_operator.summary(processes.log("passes"))),
-            ("last Job to `complete`", f"p50 {percentile(delays, 50):.2f}, p99 {percentile(delays, 99):.2f} s"),
+            ("last Job to `complete`", ends.delays(ends.complete)),
+            ("… to the answer to that write", ends.delays(timed_operator.completions(processes.log("passes")))),
             ("status", f"{len(msgspec.json.encode(found['status'])) / 1024:.0f} KiB"),
         ]
         return rows + asyncio.run(hand_over(cluster, processes, kubeconfig, leader=operator, cr=CR))

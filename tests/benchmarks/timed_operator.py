@@ -1,5 +1,5 @@
 """`python -m tests.benchmarks.timed_operator FILE …`: the operator, which writes into the file the CPU milliseconds of each plan, and how
-many of them were the garbage collector's.
+many of them were the garbage collector's; and into a file beside it when the API server accepted each node's `complete`.
 
 The event loop stands still for as long. By the clock a pass takes longer wherever the operator shares its core with a control plane.
 """
@@ -11,9 +11,13 @@ import time
 from pathlib import Path
 from statistics import quantiles
 
+from nodewright.api.status import Status
 from nodewright.engine.plan import Engine
+from nodewright.model.node_plan import NodePlan
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import Snapshot
+from nodewright.operator.writes.node_writes import NodeWrites
+from nodewright.operator.writes.write_memory import Tally
 
 
 def summary(file: Path) -> str:
@@ -27,16 +31,30 @@ def summary(file: Path) -> str:
     )
 
 
+def completions(file: Path) -> dict[str, float]:
+    """By node, when its `complete` was written, as `time.monotonic`, which is the same for all processes."""
+    lines = _beside(file).read_text(encoding="utf-8").splitlines()
+    return {name: float(moment) for name, moment in map(str.split, reversed(lines))}
+
+
+def _beside(file: Path) -> Path:
+    return file.with_suffix(".complete")
+
+
 def main() -> None:
     """Run the operator with the other arguments."""
-    plan, collecting = Engine.plan, 0.0
+    plan, patch, collecting = Engine.plan, NodeWrites.patch, 0.0
 
     def collection(phase: str, _info: dict[str, int]) -> None:
         nonlocal collecting
         collecting += time.thread_time() if phase == "stop" else -time.thread_time()
 
     gc.callbacks.append(collection)
-    with Path(sys.argv.pop(1)).open("a", buffering=1, encoding="utf-8") as file:
+    path = Path(sys.argv.pop(1))
+    with (
+        path.open("a", buffering=1, encoding="utf-8") as file,
+        _beside(path).open("a", buffering=1, encoding="utf-8") as complete,
+    ):
 
         def timed(self: Engine, snapshot: Snapshot, now: float) -> Plan:
             begun, collected = time.thread_time(), collecting
@@ -44,7 +62,14 @@ def main() -> None:
             file.write(f"{(time.thread_time() - begun) * 1000:.1f} {(collecting - collected) * 1000:.1f}\n")
             return made
 
+        async def noted(self: NodeWrites, plan: NodePlan, tally: Tally) -> bool:
+            answer = await patch(self, plan, tally)
+            if plan.patch is not None and Status.COMPLETE in plan.patch.labels.values():
+                complete.write(f"{plan.node.name} {time.monotonic()}\n")
+            return answer
+
         Engine.plan = timed  # type: ignore[method-assign]
+        NodeWrites.patch = noted  # type: ignore[method-assign]
         runpy.run_module("nodewright.operator", run_name="__main__", alter_sys=True)
 
 
