@@ -3,9 +3,8 @@
 Run as a script with the standard library only; ``Keeper`` is the other side of its pipe, for the launcher. It exists
 so that no server outlives a test run, whatever ends that run:
 
-- The launcher's process ends in any way, ``kill -9`` included: the keeper sees the end of its pipe, or of the process
-  itself where the kernel has pidfds (a fork of the launcher's process could hold the pipe open), kills the servers
-  and removes the folder.
+- The launcher's process ends in any way, ``kill -9`` included: the keeper sees the end of its pipe, or that it has
+  another parent (a fork of the launcher's process could hold the pipe open), kills the servers and removes the folder.
 - The keeper itself is killed: the kernel kills the servers, by PR_SET_PDEATHSIG (Linux).
 
 PR_SET_PDEATHSIG counts the death of the *thread* that forked, not of its process. A server started from a worker
@@ -32,6 +31,7 @@ from typing import Any
 
 _PR_SET_PDEATHSIG = 1
 _ANSWER_WITHIN = 30.0
+_LOOK_MILLISECONDS = 250
 
 
 class KeeperError(RuntimeError):
@@ -169,16 +169,10 @@ def _serve(launcher: int, servers: _Servers) -> None:
     """Obeys one order a line from standard input until that ends or the process ``launcher`` does."""
     poll = select.poll()
     poll.register(0, select.POLLIN)
-    if sys.platform == "linux":
-        with contextlib.suppress(OSError):
-            poll.register(os.pidfd_open(launcher), select.POLLIN)
-    if os.getppid() != launcher:  # it ended before the lines above
-        return
     pending = b""
-    while True:
-        ready = {number for number, _ in poll.poll()}
-        if ready - {0}:
-            return
+    while os.getppid() == launcher:  # not by `os.pidfd_open`, which builds of Python such as conda's lack
+        if not poll.poll(_LOOK_MILLISECONDS):
+            continue
         received = os.read(0, 65536)
         if not received:
             return
