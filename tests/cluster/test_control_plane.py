@@ -227,6 +227,26 @@ def test_no_server_outlives_a_kill_of_what_started_it(control_plane_programs: Pr
             shutil.rmtree(folder)
 
 
+_FORKS_AND_ENDS = """
+import os, pathlib, sys
+from controller_runtime.testing.control_plane.keeper import Keeper
+folder = pathlib.Path(sys.argv[1])
+keeper = Keeper(folder, remove_folder=True)
+keeper.start("server", [sys.executable, "-c", ""], log=folder / "log", environment={})
+if os.fork() == 0:
+    sys.stdin.read()
+os._exit(0)
+"""
+
+
+def test_the_keeper_ends_with_its_launcher_though_a_fork_holds_their_pipe_open(tmp_path: Path) -> None:
+    folder = tmp_path / "kept"
+    folder.mkdir()
+    with subprocess.Popen([sys.executable, "-c", _FORKS_AND_ENDS, folder], stdin=subprocess.PIPE) as launcher:
+        assert launcher.wait(60) == 0
+        assert eventually(lambda: not folder.exists())
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="counts processes in /proc")
 def test_a_paused_server_ends_with_its_launcher_too(control_plane_programs: Programs) -> None:
     with ControlPlane(programs=control_plane_programs) as paused:
