@@ -174,6 +174,7 @@ class Engine:
                 result,
                 urgent=decided.urgent or decided.starting or retracts or nodes.rebooted,
                 at_once=decided.rises,
+                is_awaited=leaving.awaits_status,
             ),
             events=announce(self._memory.reported(snapshot.cr), result),
             wake_at=_wake_at(now, decided, planned, leaving, configmaps),
@@ -183,7 +184,7 @@ class Engine:
             outcomes=planned.of,
             untainted=left_out,
         )
-        passing = decided.starting or nodes.gates or nodes.rebooted
+        passing = decided.starting or nodes.gates or nodes.rebooted or leaving.awaits_status
         memory.kept_pass = (
             None if passing else KeptPass.of(snapshot, objects, plan, result, urgent=decided.urgent or retracts)
         )

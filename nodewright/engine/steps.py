@@ -127,7 +127,7 @@ def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot) -> Mapping[st
     return {**facts, **late} if late else facts
 
 
-def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> StatusDraft:
+def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False, is_awaited: bool = False) -> StatusDraft:
     """The status of the pass, built when it may be written."""
     whole = cache(lambda: whole_status(result))
     return StatusDraft(
@@ -135,7 +135,8 @@ def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> 
         lambda: build_status(result, whole()),
         urgent=urgent or at_once,
         at_once=at_once,
-        is_ending=is_ending(result),
+        is_awaited=is_awaited,
+        is_ending=lambda: is_ending(result),
         long_lists=lambda: long_lists(result),
         whole=lambda: whole().fields,
         least=lambda: least_status(result),

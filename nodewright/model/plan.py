@@ -6,10 +6,13 @@ What concerns one node is in `node_plan`; here is the whole, with the CR's own w
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from nodewright.model.node_plan import ConfigMapDelete, ConfigMapWrite, Event, JobDelete, NodePlan
 from nodewright.model.outcome import NodeOutcomes
+
+MAX_BYTES: Final = 900 * 1024
+"""The largest status; of a larger one parts are left out (CON-6)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,8 +30,10 @@ class StatusDraft:
     build: Callable[[], dict[str, Any]]
     urgent: bool = False
     at_once: bool = False
-    is_ending: bool = False
-    """Every node in progress runs its last stage: an evaluation or a new CR Status may be about to follow."""
+    is_awaited: bool = False
+    """A node's writes wait for it: it keeps the pace, but does not wait for more progress."""
+    is_ending: Callable[[], bool] = bool
+    """Whether every node in progress runs its last stage: an evaluation or a new CR Status may be about to follow. Costs O(nodes)."""
     long_lists: Callable[[], Mapping[str, tuple[str, ...]]] = dict
     whole: Callable[[], Mapping[str, Any]] | None = None
     """The status, conditions aside, before anything was left out for its size (CON-6): what metrics count (OBS-1)."""

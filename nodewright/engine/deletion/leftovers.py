@@ -33,11 +33,12 @@ from nodewright.model.snapshot import Snapshot
 @dataclass(frozen=True, slots=True)
 class Leavers:
     """What is done on nodes out of the selection, the Jobs there that are to go away, due now or later (JOB-15a), and the slots that the
-    nodes still hold, by compartment."""
+    nodes still hold, by compartment. `awaits_status`: one is not let go before status has the number of its pick."""
 
     plans: list[NodePlan]
     stage_warnings: list[StageWarning]
     slots: Counter[str]
+    awaits_status: bool
 
 
 def leaving_picks(memory: CRResults) -> list[Pick]:
@@ -77,6 +78,7 @@ def leavers(memory: CRResults, snapshot: Snapshot) -> Leavers:
     """
     plans: list[NodePlan] = []
     stage_warnings: list[StageWarning] = []
+    awaits_status = False
     for record in memory.unselected.values():
         if not record.carries and not record.jobs:
             continue
@@ -92,12 +94,12 @@ def leavers(memory: CRResults, snapshot: Snapshot) -> Leavers:
             if not job.finished and job.metadata.deletion_timestamp is not None
         ]
         if plan is not None and plan.patch is not None and _tells(_pick(memory.scope, record), snapshot.cr.published):
-            plan = None
+            plan, awaits_status = None, True
         if any(_is_news(job) for job in jobs):
             plan = _with_news(memory.scope, record, plan or NodePlan(record.node), snapshot)
         if plan is not None:
             plans.append(plan)
-    return Leavers(plans, stage_warnings, _slots(memory, snapshot))
+    return Leavers(plans, stage_warnings, _slots(memory, snapshot), awaits_status)
 
 
 def _tells(pick: Pick | None, published: Mapping[str, Any]) -> bool:

@@ -23,9 +23,8 @@ from nodewright.engine.published.pass_result import CompartmentResult, PassResul
 from nodewright.engine.rollout.batch_size import progress
 from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.pick import Pick
+from nodewright.model.plan import MAX_BYTES
 from nodewright.model.reason import Code
-
-MAX_BYTES = 900 * 1024
 
 
 def cr_status(

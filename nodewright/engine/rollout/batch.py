@@ -6,17 +6,17 @@ worked out anew on each pass: a crash between any two writes leaves picks from w
 `decisions` calls `decide` once per compartment.
 """
 
+import heapq
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
-from operator import attrgetter
 
 import msgspec
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.batch_size import WITHOUT_STRATEGY, BatchState, batch_size, evaluate
-from nodewright.engine.rollout.cohorts import Cohort
+from nodewright.engine.rollout.cohorts import PREFERENCE, Cohort
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick, after, completed
@@ -201,13 +201,8 @@ class _Batch:
 
     def pick(self, candidates: Sequence[Cohort], last: Collection[str], closed: Reason | None) -> Reason | None:
         """Pick by preference (ROL-13a), those in `last` after all others, while nothing speaks against it; why no more may be picked."""
-        turns, is_open = self._turns, closed is None and not self._has_picked_enough()
-        due = [node for each in candidates for name, node in each.nodes.items() if name not in turns] if is_open else []
-        due.sort(key=attrgetter("preference"))
-        if last:
-            due.sort(key=lambda node: node.name in last)
         picks: dict[str, Decision] = {}
-        for node in due:
+        for node in self._due(candidates, last) if closed is None and not self._has_picked_enough() else ():
             if closed is not None or self._has_picked_enough():
                 break
             picks[node.name] = Decision(Role.ACTIVE, self._new_pick(node))
@@ -217,6 +212,18 @@ class _Batch:
         self._decide(candidates, waits, out_of_turn=Role.WAITING)
         self.decisions |= picks
         return closed
+
+    def _due(self, candidates: Sequence[Cohort], last: Collection[str]) -> Iterator[NodeFacts]:
+        """The nodes whose turn it is, in the order of picking; of thousands only those are looked at that are asked for."""
+        late: list[NodeFacts] = []
+        for node in heapq.merge(*(each.ranked for each in candidates), key=PREFERENCE):
+            if node.name in self._turns:
+                continue
+            if node.name in last:
+                late.append(node)
+            else:
+                yield node
+        yield from late
 
     def _has_picked_enough(self) -> bool:
         """For this pass. A batch is picked as a whole: once it has members it is closed (ROL-10)."""

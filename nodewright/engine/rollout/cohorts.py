@@ -6,7 +6,8 @@ changes its cohort only when its facts change. Relies on the facts; `rollout_sta
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping
-from typing import Self
+from operator import attrgetter
+from typing import Final, Self
 
 import msgspec
 
@@ -15,6 +16,8 @@ from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import Progress
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code
+
+PREFERENCE: Final = attrgetter("preference")
 
 
 class Traits(msgspec.Struct, frozen=True):
@@ -43,6 +46,8 @@ class Cohort(msgspec.Struct, frozen=True, eq=False):
     nodes: dict[str, NodeFacts]
     orders: list[int]
     """The order numbers of the picks as they will be, sorted."""
+    ranked: list[NodeFacts]
+    """The nodes by preference (ROL-13a), if they may start; else empty."""
 
     @property
     def highest_order(self) -> int:
@@ -93,11 +98,13 @@ class Cohorts:
             self._leave(node.name)
         cohort = self._cohorts.get(traits)
         if cohort is None:
-            cohort = self._cohorts[traits] = Cohort(traits, {}, [])
+            cohort = self._cohorts[traits] = Cohort(traits, {}, [], [])
         cohort.nodes[node.name] = self._facts[node.name] = node
         self.by_node[node.name] = cohort
         if pick is not None:
             insort(cohort.orders, pick.order)
+        if traits.may_start:
+            insort(cohort.ranked, node, key=PREFERENCE)
 
     def _leave(self, name: str) -> None:
         cohort = self.by_node[name]
@@ -105,6 +112,8 @@ class Cohorts:
         pick = self._busy.get(name) or node.pick
         if pick is not None:
             del cohort.orders[bisect_left(cohort.orders, pick.order)]
+        if cohort.traits.may_start:
+            del cohort.ranked[bisect_left(cohort.ranked, node.preference, key=PREFERENCE)]
         if not cohort.nodes:
             del self._cohorts[cohort.traits]
 

@@ -21,7 +21,7 @@ from controller_runtime.election import NotLeaderError
 from controller_runtime.transport import ApiError, PatchType, TransportError
 from controller_runtime.watch import nesting
 from nodewright.model.objects import NodeWrightObject
-from nodewright.model.plan import StatusDraft
+from nodewright.model.plan import MAX_BYTES, StatusDraft
 from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.informers import Stores
 from nodewright.operator.caches.stored_status import PublishedStatus
@@ -35,16 +35,17 @@ SHORTEST: Final = 1.0
 BYTES_PER_SECOND: Final = 128 * 1024
 """A big status is written less often: its size divided by this."""
 BUSY_BYTES_PER_SECOND: Final = 8 * 1024
-"""A status that only shows progress is debounced for `SHORTEST`, and in all for at most its size divided by this: the API server's
-cost grows with the whole status, however little of it changed."""
+LARGE_BYTES_PER_SECOND: Final = 32 * 1024
+BUSY_SECONDS: Final = 7.0
+"""A status that only shows progress is debounced for `SHORTEST`, and in all for at most its size divided by the first rate; from
+`BUSY_SECONDS` on by the second. The API server's cost grows with the whole status, however little of it changed: at a fixed interval
+a fleet twice as large, which takes twice as long, would cost four times as much."""
 SETTLE_SECONDS: Final = 0.2
 """How long progress is held back even in a small status. The pass that completes a batch's last node is followed by the one that
 evaluates the batch, whose status would otherwise have to wait a second."""
 ENDING_SECONDS: Final = 2.0
-"""The debounce while all nodes in progress run their last stage, for `LONGEST` at most. A write of progress in a batch's last second
-would keep its evaluation, and with it the next batch, waiting for the rest of that second."""
-LONGEST: Final = 7.0
-"""Seconds between two writes of the largest status. A truncated one keeps that pace: it is built from all nodes, however little is left."""
+"""The debounce while all nodes in progress run their last stage, for `BUSY_SECONDS` or more in all. A write of progress in a batch's last
+second would keep its evaluation, and with it the next batch, waiting for the rest of that second."""
 LISTED_WHOLE: Final = 100
 """Nodes. A longer list is logged whole when it is new, and then by what changes: whole, a rollout to thousands would log gigabytes."""
 FLUSH_SECONDS: Final = 3.0
@@ -165,7 +166,8 @@ class StatusWriter:
         """One CR's writes, one at a time, until nothing waits."""
         try:
             while lane.newest is not None and not lane.closed:
-                wait = self._due(lane, lane.newest) - anyio.current_time()
+                now = anyio.current_time()
+                wait = self._due(lane, lane.newest, now) - now
                 if wait <= 0:
                     await self._write(name, lane)
                     continue
@@ -176,18 +178,23 @@ class StatusWriter:
         finally:
             lane.driven = False
 
-    def _due(self, lane: _Lane, offer: _Offer) -> float:
-        size = memoryview(offer.source.status).nbytes
+    def _due(self, lane: _Lane, offer: _Offer, now: float) -> float:
+        """When the offer may be written, or when to ask again."""
         if offer.draft.at_once:
             return max(lane.last_hurry + SHORTEST, lane.not_before)
         if offer.changed:
             return max(lane.last_write + SHORTEST, lane.not_before)
-        pause = max(self._progress_seconds, size / BYTES_PER_SECOND, LONGEST if lane.is_truncated else 0.0)
-        quiet, patience = SHORTEST, min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), LONGEST)
-        if offer.draft.is_ending:
-            quiet, patience = ENDING_SECONDS, LONGEST
-        settled = min(offer.at + quiet, offer.since + (0.0 if offer.is_edit else patience))
-        return max(lane.last_write + pause, settled, lane.not_before)
+        # A truncated status is built from all nodes, however little is left of it.
+        size = MAX_BYTES if lane.is_truncated else memoryview(offer.source.status).nbytes
+        paced = max(lane.last_write + max(self._progress_seconds, size / BYTES_PER_SECOND), lane.not_before)
+        if offer.is_edit or offer.draft.is_awaited:
+            return paced
+        longest = max(BUSY_SECONDS, size / LARGE_BYTES_PER_SECOND)
+        patience = min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), longest)
+        due = max(paced, min(offer.at + SHORTEST, offer.since + patience))
+        if due <= now and offer.draft.is_ending():
+            return min(offer.at + ENDING_SECONDS, offer.since + longest)
+        return due
 
     async def _write(self, name: str, lane: _Lane) -> None:
         """Write the newest offer, or find that there is nothing to write."""

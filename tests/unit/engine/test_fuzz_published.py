@@ -20,8 +20,8 @@ from hypothesis import strategies as st
 
 from controller_runtime.cache.decoding import ObjectDecoder, Undecodable
 from nodewright.api import keys
-from nodewright.engine.published.status import MAX_BYTES
 from nodewright.model.objects import ContainerState, ContainerStatus, ContainerWaiting, Node, NodeWrightObject
+from nodewright.model.plan import MAX_BYTES
 from nodewright.operator.caches.stored_status import PublishedStatus
 from nodewright.operator.writes.merge_patch import difference
 from tests.unit.engine.machines import replace

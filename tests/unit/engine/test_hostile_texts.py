@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from nodewright.api import keys
-from nodewright.engine.published import status as published
 from nodewright.model import node_state
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import ContainerState, ContainerStatus, ContainerWaiting, Pod
 from nodewright.model.outcome import NodeOutcome
+from nodewright.model.plan import MAX_BYTES
 from nodewright.model.texts import LONGEST, shorten
 from tests.unit.engine.machines import replace
 from tests.unit.engine.world import CR_NAME, World, package
@@ -149,7 +149,7 @@ def test_conditions_count_in_the_size_of_the_status() -> None:
     world.publish(conditions=[{"type": "Theirs", "status": "True", "message": "x" * 1_000_000}])
     world.run()
     status = dict(world.crs[CR_NAME].published)
-    assert len(msgspec.json.encode(status)) <= published.MAX_BYTES + 16 * 1024
+    assert len(msgspec.json.encode(status)) <= MAX_BYTES + 16 * 1024
     assert world.condition("StatusTruncated") is not None  # said once; without the megabyte there is room again
     assert world.condition("Theirs") is None
     assert status["nodeStatus"] == {"n1": "complete"}

@@ -70,6 +70,25 @@ def test_a_number_whose_node_leaves_before_status_has_it_is_not_given_again() ->
     assert world.pick("n1") is None
 
 
+def test_a_node_that_has_left_does_not_wait_for_status_to_settle() -> None:
+    """ROL-1, ROL-14, CON-6: on a large fleet it would keep its cordon for half a minute."""
+    world = world_of("n1")
+    world.label("n1", pool="a")
+    world.cr(packages={"kernel": package()}, nodeSelectors={"matchLabels": {"pool": "a"}})
+    while world.pick("n1") is None:
+        world.status_lost = world.crs[CR_NAME].published.get("rollout") is not None
+        world.step()
+    world.label("n1", pool="b")
+    world.step()
+    world.finish_deletions()
+    assert [(draft := world.plan().status) and draft.is_awaited for _ in range(2)] == [True, True]
+    world.status_lost = False
+    world.settle()
+    assert world.pick("n1") is None
+    assert (draft := world.plan().status) is not None
+    assert not draft.is_awaited
+
+
 @pytest.mark.parametrize("number", [2**31, 2**31 - 1, 10**30, -1])
 @pytest.mark.parametrize("field", ["rollout", "batch", "order"])
 def test_an_absurd_number_in_a_pick_freezes_nothing(field: str, number: int) -> None:

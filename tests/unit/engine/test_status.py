@@ -8,10 +8,10 @@ import pytest
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.engine.published.conditions import Wanted, merge
-from nodewright.engine.published.status import MAX_BYTES, cr_status
+from nodewright.engine.published.status import cr_status
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.outcome import Mode
-from nodewright.model.plan import StatusDraft
+from nodewright.model.plan import MAX_BYTES, StatusDraft
 from nodewright.model.snapshot import PlanSettings
 from tests.unit.engine.world import CR_NAME, World, package, replace
 
@@ -86,7 +86,7 @@ def test_a_batch_is_ending_when_no_node_in_progress_has_another_stage(
     world.run()
     draft = world.plan().status
     assert draft is not None
-    assert (draft.cr_status, draft.is_ending) == ("complete" if hangs == "nothing" else "in_progress", expected)
+    assert (draft.cr_status, draft.is_ending()) == ("complete" if hangs == "nothing" else "in_progress", expected)
 
 
 def test_ready_lists_the_nodes_by_bucket() -> None:

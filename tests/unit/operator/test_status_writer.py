@@ -16,7 +16,7 @@ from controller_runtime.transport import InternalError, TransportError
 from controller_runtime.transport.errors import Status, api_error
 from nodewright.model.plan import FinalizerChange, Plan, StatusDraft
 from nodewright.operator.caches import api_resources
-from nodewright.operator.writes.status_writer import ENDING_SECONDS, LISTED_WHOLE, LONGEST, SETTLE_SECONDS
+from nodewright.operator.writes.status_writer import BUSY_SECONDS, ENDING_SECONDS, LISTED_WHOLE, SETTLE_SECONDS
 from tests.unit.operator.benchtop import Bench, make_bench
 from tests.unit.operator.fake_api import refusal
 
@@ -32,14 +32,25 @@ class Draft:
         *,
         urgent: bool = False,
         at_once: bool = False,
+        is_awaited: bool = False,
         is_ending: bool = False,
         **fields: Any,
     ) -> None:
-        self.built = 0
+        self.built = self.asked = 0
+        self._ends = is_ending
         self._fields = {"status": status, **fields}
         self.draft = StatusDraft(
-            cr_status=status, build=self._build, urgent=urgent, at_once=at_once, is_ending=is_ending
+            cr_status=status,
+            build=self._build,
+            urgent=urgent,
+            at_once=at_once,
+            is_awaited=is_awaited,
+            is_ending=self._is_ending,
         )
+
+    def _is_ending(self) -> bool:
+        self.asked += 1
+        return self._ends
 
     def _build(self) -> dict[str, Any]:
         self.built += 1
@@ -205,7 +216,7 @@ async def test_a_big_status_is_written_by_its_size_and_a_changed_one_within_a_se
 async def test_progress_that_keeps_changing_is_written_less_often_and_soon_after_it_settles(
     bench: Bench, kib: int, expected: int
 ) -> None:
-    """In 20 s: a small status every second, a larger one by its size, none less often than every 7 s; the last one is not lost (CON-6)."""
+    """In 20 s: a small status every second, a larger one by its size, these every 7 s at least; the last one is not lost (CON-6)."""
     bench.add_cr()
     nodes = {f"n{number}": "x" * 1000 for number in range(kib)}
     for number in range(68):
@@ -216,6 +227,29 @@ async def test_progress_that_keeps_changing_is_written_less_often_and_soon_after
     assert status(bench)["rollout"] == 67
 
 
+@pytest.mark.parametrize(
+    ("kib", "truncated", "seconds"), [(200, False, 7), (400, False, 13), (800, False, 25), (1, True, 28)]
+)
+async def test_progress_of_twice_the_fleet_is_written_half_as_often(
+    bench: Bench, kib: int, truncated: bool, seconds: int
+) -> None:
+    """CON-6: a second of a rollout costs the API server the same, whatever the fleet; no pass goes through all nodes to learn that."""
+    bench.add_cr()
+    nodes = {f"n{number}": "x" * 1000 for number in range(kib)}
+    conditions = [{"type": "StatusTruncated", "status": str(truncated)}]
+    drafts: list[Draft] = []
+    began = anyio.current_time()
+    while len(writes(bench)) < 2:
+        drafts.append(Draft(nodeStatus=nodes, conditions=conditions, rollout=len(drafts)))
+        await offer(bench, drafts[-1])
+        await anyio.sleep(0.25)
+    assert anyio.current_time() - began == pytest.approx(seconds, abs=1)
+    assert sum(draft.asked for draft in drafts) == 1
+    await offer(bench, Draft(nodeStatus=nodes, conditions=conditions, rollout=0))
+    await anyio.sleep(7.1)
+    assert status(bench)["rollout"] == 0, "the last one is not held back for as long"
+
+
 async def test_the_first_status_of_an_edited_spec_does_not_wait_for_more(bench: Bench) -> None:
     bench.add_cr()
     generation = bench.source().metadata.generation
@@ -223,6 +257,17 @@ async def test_the_first_status_of_an_edited_spec_does_not_wait_for_more(bench: 
     await anyio.sleep(5)
     await offer(bench, Draft(observedGeneration=generation))
     assert status(bench)["observedGeneration"] == generation
+
+
+async def test_a_status_that_a_node_waits_for_keeps_the_pace_and_waits_for_no_more(bench: Bench) -> None:
+    """ROL-1, CON-6."""
+    bench.add_cr()
+    nodes = {f"n{number}": "x" * 1000 for number in range(512)}
+    began = anyio.current_time()
+    for number in range(12):
+        await offer(bench, Draft(nodeStatus=nodes, rollout=number, is_awaited=True))
+        assert len(writes(bench)) == (1 if anyio.current_time() - began < 4 else 2)
+        await anyio.sleep(0.5)
 
 
 async def test_an_evaluation_does_not_wait_for_the_progress_of_the_pass_before_it(bench: Bench) -> None:
@@ -258,7 +303,7 @@ async def test_a_last_stage_that_takes_long_is_shown_all_the_same(bench: Bench) 
     await offer(bench, Draft(rollout=1, is_ending=True))
     await anyio.sleep(ENDING_SECONDS)
     assert status(bench)["rollout"] == 1
-    for _ in range(int(LONGEST)):
+    for _ in range(int(BUSY_SECONDS)):
         await offer(bench, Draft(rollout=2, is_ending=True))
         await anyio.sleep(1)
     assert status(bench)["rollout"] == 2
