@@ -99,13 +99,15 @@ class Executor:
         self._nodes = NodeWrites(cluster, stores, clock)
         self.evicted = Evicted()
         evictions = EvictionWrites(client, clock, self.evicted)
-        self._sequence = NodeSequence(self._nodes, self._jobs, self._configmaps, evictions, events, stage_ended)
         self._status = StatusWriter(
             cluster,
             stores,
             published=published,
             plan_again=lambda name: enqueue(name, trigger="status"),
             progress_seconds=progress_seconds,
+        )
+        self._sequence = NodeSequence(
+            self._nodes, self._jobs, self._configmaps, evictions, events, stage_ended, self._status.wait_shown
         )
         self._pool = WritePool(PARALLEL_NODES, reserve=RESERVED_NODES)
         self._memories: dict[str, WriteMemory] = {}
@@ -177,7 +179,7 @@ class Executor:
         self._submit_nodes(this, plan, missing)
         self._submit_deletes(this, plan)
         if plan.status is not None and plan.status.urgent:
-            # A batch that begins is shown as its nodes are picked.
+            # A batch that begins is shown as its nodes are picked, and before their Jobs are made.
             self._status.offer(source, cr.published, plan.status)
         await this.writes.wait(WAIT_SECONDS)
         if plan.status is not None and not plan.status.urgent:

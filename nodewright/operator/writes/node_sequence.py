@@ -1,6 +1,6 @@
 """One node's writes, strictly in order (LIF-12, JOB-3): whatever is written first makes the second write come again after a crash."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import anyio
@@ -50,13 +50,16 @@ class NodeSequence:
         evictions: EvictionWrites,
         events: EventSink,
         stage_ended: StageEnded,
+        batch_shown: Callable[[str], Awaitable[None]],
     ) -> None:
+        """`batch_shown(cr)` waits a moment for the status of a batch that begins."""
         self._nodes = nodes
         self._evictions = evictions
         self._jobs = jobs
         self._configmaps = configmaps
         self._events = events
         self._stage_ended = stage_ended
+        self._batch_shown = batch_shown
 
     async def carry_out(self, cr: CR, plan: NodePlan, memory: WriteMemory, tally: Tally) -> float | None:
         """Do every step of the plan; answers the seconds until a refused Job is to be tried again.
@@ -74,6 +77,8 @@ class NodeSequence:
         fresh_until = anyio.current_time() + FRESH_SECONDS
         has_conditions = False
         for step in plan.steps():
+            if isinstance(step, JobCreate):
+                await self._batch_shown(cr.name)
             match step:
                 case JobCreate() | PodEviction() if anyio.current_time() > fresh_until or self._nodes.is_changed(plan):
                     waits.append(0.0)

@@ -46,6 +46,8 @@ evaluates the batch, whose status would otherwise have to wait a second."""
 ENDING_SECONDS: Final = 2.0
 """The debounce while all nodes in progress run their last stage, for `BUSY_SECONDS` or more in all. A write of progress in a batch's last
 second would keep its evaluation, and with it the next batch, waiting for the rest of that second."""
+SHOWN_SECONDS: Final = 0.5
+"""How long the first Jobs of a batch wait for the write that shows the batch."""
 LISTED_WHOLE: Final = 100
 """Nodes. A longer list is logged whole when it is new, and then by what changes: whole, a rollout to thousands would log gigabytes."""
 FLUSH_SECONDS: Final = 3.0
@@ -84,6 +86,9 @@ class _Lane:
     last_write: float = float("-inf")
     last_hurry: float = float("-inf")
     """When a draft was last written that did not wait for the pace."""
+    shown: anyio.Event | None = None
+    shown_by: float = float("-inf")
+    """Set when the write of a batch that begins has ended, well or badly; and until when Jobs wait for that."""
     not_before: float = float("-inf")
     failures: int = 0
     is_truncated: bool = False
@@ -141,11 +146,23 @@ class StatusWriter:
         since = now if lane.newest is None else lane.newest.since
         is_edit = published.get("observedGeneration") not in (None, source.metadata.generation)
         lane.newest = _Offer(source, draft, changed, is_edit, tracing.get_current(), now, since)
+        if draft.at_once and lane.shown is None and self._due(lane, lane.newest, now) <= now:
+            lane.shown, lane.shown_by = anyio.Event(), now + SHOWN_SECONDS
         if lane.news is not None:
             lane.news.set()
         if not lane.driven and self._group is not None:
             lane.driven = True
             self._group.start_soon(self._drive, name, lane)
+
+    async def wait_shown(self, name: str) -> None:
+        """Wait until status shows the batch that begins, so that whoever sees one of its Jobs finds it there (CON-6).
+
+        Returns at once unless that write is under way, and `SHOWN_SECONDS` after it was offered at the latest.
+        """
+        lane = self._lanes.get(name)
+        if lane is not None and lane.shown is not None and (left := lane.shown_by - anyio.current_time()) > 0:
+            with anyio.move_on_after(left):
+                await lane.shown.wait()
 
     def forget(self, name: str) -> None:
         """The CR is gone."""
@@ -169,7 +186,11 @@ class StatusWriter:
                 now = anyio.current_time()
                 wait = self._due(lane, lane.newest, now) - now
                 if wait <= 0:
+                    shown = lane.shown  # one that comes during this write waits for the next
                     await self._write(name, lane)
+                    if shown is not None:
+                        shown.set()
+                        lane.shown = None
                     continue
                 lane.news = anyio.Event()
                 with anyio.move_on_after(wait):

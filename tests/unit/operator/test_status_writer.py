@@ -16,8 +16,14 @@ from controller_runtime.transport import InternalError, TransportError
 from controller_runtime.transport.errors import Status, api_error
 from nodewright.model.plan import FinalizerChange, Plan, StatusDraft
 from nodewright.operator.caches import api_resources
-from nodewright.operator.writes.status_writer import BUSY_SECONDS, ENDING_SECONDS, LISTED_WHOLE, SETTLE_SECONDS
-from tests.unit.operator.benchtop import Bench, make_bench
+from nodewright.operator.writes.status_writer import (
+    BUSY_SECONDS,
+    ENDING_SECONDS,
+    LISTED_WHOLE,
+    SETTLE_SECONDS,
+    SHOWN_SECONDS,
+)
+from tests.unit.operator.benchtop import STATE, Bench, create, make_bench, started
 from tests.unit.operator.fake_api import refusal
 
 pytestmark = pytest.mark.looptime
@@ -324,6 +330,65 @@ async def test_a_slow_server_gets_no_two_writes_within_a_second(bench: Bench) ->
         await offer(bench, Draft(rollout=number))
         await anyio.sleep(0.2)
     assert min(later - sooner for sooner, later in pairwise(landed)) >= 1
+
+
+def slow_status(bench: Bench, seconds: float, *, refused: bool = False) -> None:
+    patch = bench.api.patch
+
+    async def slow(*arguments: Any, **more: Any) -> Any:
+        if more.get("subresource") == "status":
+            await anyio.sleep(seconds)
+            if refused:
+                raise TransportError("no answer")
+        return await patch(*arguments, **more)
+
+    bench.api.patch = slow  # type: ignore[method-assign]
+
+
+async def seconds_until_the_job(bench: Bench, draft: Draft, node: str = "n1") -> float:
+    """Pick a node in the pass that offers `draft`."""
+    plan = Plan(nodes=(started(bench.add_node(node), creates=(create(node, node=node),)),), status=draft.draft)
+    began = anyio.current_time()
+    async with anyio.create_task_group() as group:
+        group.start_soon(bench.executor.apply, bench.cr(), bench.source(), plan)
+        await anyio.sleep(0.01)
+        assert STATE in bench.node(node)["metadata"]["annotations"], "the pick does not wait"
+        with anyio.fail_after(5):
+            while ("jobs", node) not in bench.api.objects:  # noqa: ASYNC110 - the fake tells nobody
+                await anyio.sleep(0.01)
+        return anyio.current_time() - began
+    raise AssertionError
+
+
+@pytest.mark.parametrize(
+    ("write", "refused", "waits"), [(0.2, False, 0.2), (0.2, True, 0.2), (30, False, SHOWN_SECONDS)]
+)
+async def test_the_jobs_of_a_batch_wait_a_moment_for_its_status(
+    bench: Bench, write: float, refused: bool, waits: float
+) -> None:
+    """CON-6, ROL-11: who sees a Job of the next batch reads its `currentBatch`; a status that hangs or fails holds up no rollout."""
+    bench.add_cr()
+    slow_status(bench, write, refused=refused)
+    begins = Draft(urgent=True, at_once=True, currentBatch=2)
+    assert await seconds_until_the_job(bench, begins) == pytest.approx(waits, abs=0.03)
+    assert await seconds_until_the_job(bench, begins, "n2") < 0.03
+
+
+async def test_the_jobs_of_a_batch_wait_for_its_status_and_not_for_the_write_before(bench: Bench) -> None:
+    """The watch shows the evaluation before its write is answered."""
+    bench.add_cr()
+    slow_status(bench, 0.2)
+    await offer(bench, Draft(urgent=True, evaluated=1))
+    bench.api.objects["nodewrights", "cr"]["status"] = {"status": "in_progress", "evaluated": 1}
+    bench.stores.nodewrights.observe(bench.api.raw(api_resources.NODEWRIGHT, "cr"))
+    await seconds_until_the_job(bench, Draft(urgent=True, at_once=True, currentBatch=2))
+    assert status(bench)["currentBatch"] == 2
+
+
+async def test_jobs_wait_for_no_other_status(bench: Bench) -> None:
+    bench.add_cr()
+    slow_status(bench, 0.2)
+    assert await seconds_until_the_job(bench, Draft(urgent=True, evaluated=1)) < 0.03
 
 
 async def test_a_batch_that_begins_is_written_at_once_and_once_a_second(bench: Bench) -> None:
