@@ -1,10 +1,11 @@
 """The benchmark's cases: how many nodes, how many packages in a chain, and whether the controller-manager keeps its default limit.
 
-A case is asked for by name: a number of nodes (`100`), `chained`, `default-kcm`, `interrupt` or `exponential`. Relied on by the rest of
-the benchmark.
+A case is asked for by name: a number of nodes (`100`), nodes and packages (`100x3`), `chained`, `default-kcm`, `interrupt` or
+`exponential`. Relied on by the rest of the benchmark.
 """
 
 import os
+import re
 from dataclasses import dataclass
 from typing import Any
 
@@ -122,8 +123,10 @@ def _case(name: str) -> Case:
             return Case(name=name, nodes=100, interrupt=True, pods=3)
         case "exponential":
             return Case(name=name, nodes=500, exponential=True)
-    if not name.isdigit() or not int(name):
+    size = re.fullmatch(rf"([1-9][0-9]*)(?:x([1-{len(PACKAGES)}]))?", name)
+    if size is None:
         raise ValueError(
-            f"{name!r} is no case: give a number of nodes, `chained`, `default-kcm`, `interrupt` or `exponential`"
+            f"{name!r} is no case: give a number of nodes, nodes and up to {len(PACKAGES)} packages (100x3),"
+            " `chained`, `default-kcm`, `interrupt` or `exponential`"
         )
-    return Case(name=name, nodes=int(name))
+    return Case(name=name, nodes=int(size[1]), packages=int(size[2] or 1))

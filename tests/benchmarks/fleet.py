@@ -61,6 +61,8 @@ class Ends:
     """The last one of the chain."""
     last_job: dict[str, float] = field(default_factory=dict)
     complete: dict[str, float] = field(default_factory=dict)
+    watches: str = ""
+    """What happened to the two watches that saw it: a fault or a second list makes `complete` look late."""
 
     def job(self, change: Change[_Job]) -> None:
         """A change of a Job."""
@@ -78,7 +80,8 @@ class Ends:
     def delays(self, complete: Mapping[str, float]) -> str:
         """The seconds from each node's last Job to its moment in `complete`; a node that came first counts as 0."""
         delays = [max(0.0, complete[name] - ended) for name, ended in self.last_job.items() if name in complete]
-        return f"p50 {percentile(delays, 50):.2f}, p99 {percentile(delays, 99):.2f} s ({len(delays)} nodes)"
+        usual = f"p50 {percentile(delays, 50):.2f}, p99 {percentile(delays, 99):.2f}"
+        return f"{usual}, longest {max(delays):.2f} s ({len(delays)} nodes)"
 
 
 async def _rollout(case: Case, cluster: ControlPlane, processes: Processes, ends: Ends) -> float:
@@ -94,6 +97,10 @@ async def _rollout(case: Case, cluster: ControlPlane, processes: Processes, ends
             await nodes.wait_synced()
             wall = await roll_out(case, cluster, processes)
             await asyncio.sleep(5.0)
+            ends.watches = "; ".join(
+                f"{each.resource}: {', '.join(f'{what} {count}' for what, count in sorted(each.counts.items()))}"
+                for each in (jobs, nodes)
+            )
             return wall
         finally:
             for watch in watches:
@@ -149,6 +156,7 @@ def measure(case: Case, *, retain: int | None = None) -> list[tuple[str, str]]:
             ("planning", timed_operator.summary(processes.log("passes"))),
             ("last Job to `complete`", ends.delays(ends.complete)),
             ("… to the answer to that write", ends.delays(timed_operator.completions(processes.log("passes")))),
+            ("the observer's watches", ends.watches),
             ("status", f"{len(msgspec.json.encode(found['status'])) / 1024:.0f} KiB"),
         ]
         return rows + asyncio.run(hand_over(cluster, processes, kubeconfig, leader=operator, cr=CR))

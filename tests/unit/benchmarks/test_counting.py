@@ -100,9 +100,14 @@ def test_twice_the_nodes_are_compared_where_both_were_measured() -> None:
     assert not [target for target in targets_of(results[:1]) if "→" in target.case]
 
 
-def test_a_case_that_does_not_exist_is_named() -> None:
-    with pytest.raises(ValueError, match="'ten' is no case"):
-        parse_cases("10,ten")
+@pytest.mark.parametrize("name", ["ten", "0", "10x0", "10x4", "x3"])
+def test_a_case_that_does_not_exist_is_named(name: str) -> None:
+    with pytest.raises(ValueError, match=f"'{name}' is no case"):
+        parse_cases(f"10,{name}")
+
+
+def test_a_case_may_name_its_number_of_packages() -> None:
+    assert [(case.nodes, case.jobs) for case in parse_cases("100,100x3")] == [(100, 200), (100, 600)]
 
 
 def test_packages_of_a_chain_wait_for_one_another() -> None:
