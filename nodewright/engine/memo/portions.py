@@ -32,6 +32,8 @@ MOST_PLANNED: Final = 100
 """At most this many nodes that have something to do are planned in one pass; the next one follows at once."""
 MOST_PICKED: Final = 100
 """Where nothing is batched, at most this many nodes are picked in one pass."""
+MOST_SHARES: Final = 8
+"""The CRs share the room for writes that only report, in at most this many parts."""
 MOST_LISTED: Final = 750
 """At most this many nodes get a new outcome in one pass; nothing is planned or published until all have theirs."""
 
@@ -133,11 +135,13 @@ def _due(memory: CRResults, snapshot: Snapshot, picked: Sequence[str]) -> Collec
     """The nodes of the backlog that are planned now: the most urgent, and all that were `picked`.
 
     Backpressure: nodes that only need a status update are held back once `2 * MOST_PLANNED` nodes are being written, since queued plans
-    take memory and go stale. One node is always planned, so that the pass has a write to wait for and does not spin.
+    take memory and go stale. Several CRs share that number: each plan holds a version of its node, which grows with the CRs on it.
+    One node is always planned, so that the pass has a write to wait for and does not spin.
     """
     backlog = memory.resting.backlog
     first = heapq.nsmallest(len(backlog) if memory.at_leisure else MOST_PLANNED, backlog.values())
-    room = len(first) if memory.at_leisure else 2 * MOST_PLANNED - len(snapshot.busy.keys() - snapshot.gate.others)
+    share = 2 * MOST_PLANNED // min(max(len(snapshot.crs), 1), MOST_SHARES)
+    room = len(first) if memory.at_leisure else share - len(snapshot.busy.keys() - snapshot.gate.others)
     first = [rank for place, rank in enumerate(first) if place < max(1, room) or rank.urgency is not Urgency.REPORTS]
     return dict.fromkeys([*(rank.name for rank in first), *picked])
 

@@ -94,6 +94,19 @@ def test_reports_wait_in_the_engine_while_the_writers_have_enough(being_written:
     assert set(world.statuses().values()) == {"paused"}
 
 
+@pytest.mark.parametrize(("crs", "planned"), [(1, 100), (4, 50), (8, 25), (50, 25)])
+def test_crs_share_the_room_for_reports(crs: int, planned: int) -> None:
+    """With 200 queued plans each, fifty CRs on a thousand nodes needed more than the Deployment's memory limit."""
+    world = world_of(150, interruptionBudget={"count": 1})
+    world.settle(limit=100)
+    for number in range(1, crs):
+        world.cr(f"other-{number}", packages=CHAIN, nodeSelectors={"matchLabels": {"pool": "none"}})
+    world.order(pause="true")
+    assert len(first_plan(world).nodes) == planned
+    world.settle(limit=100)
+    assert set(world.statuses().values()) == {"paused"}
+
+
 def test_a_definite_outcome_gives_back_as_a_completion_does() -> None:
     """ROL-11: the evaluation of the batch, and with it every later pick, waits for it."""
     world = world_of(2, interruptionBudget={"count": 1})
