@@ -339,7 +339,7 @@ def slow_status(bench: Bench, seconds: float, *, refused: bool = False) -> None:
         if more.get("subresource") == "status":
             await anyio.sleep(seconds)
             if refused:
-                raise TransportError("no answer")
+                raise TransportError("no answer", sent=True)
         return await patch(*arguments, **more)
 
     bench.api.patch = slow  # type: ignore[method-assign]
