@@ -47,7 +47,7 @@ ENDING_SECONDS: Final = 2.0
 """The debounce while all nodes in progress run their last stage, for `BUSY_SECONDS` or more in all. A write of progress in a batch's last
 second would keep its evaluation, and with it the next batch, waiting for the rest of that second."""
 SHOWN_SECONDS: Final = 0.5
-"""How long the first Jobs of a batch wait for the write that shows the batch."""
+"""When a batch begins, new Jobs of that CR wait at most this long for the status write that shows it."""
 LISTED_WHOLE: Final = 100
 """Nodes. A longer list is logged whole when it is new, and then by what changes: whole, a rollout to thousands would log gigabytes."""
 FLUSH_SECONDS: Final = 3.0
