@@ -32,6 +32,7 @@ KINDS: Final[dict[str, tuple[str, type[msgspec.Struct]]]] = {
     "/registry/minions/": ("Node", Node),
     "/registry/jobs/nodewright/": ("Job", Job),
     "/registry/pods/nodewright/": ("Pod", Pod),
+    "/registry/pods/default/": ("Workload", Pod),
     "/registry/nodewright.nvidia.com/nodewrights/": ("NodeWright", NodeWrightObject),
     "/registry/leases/nodewright/": ("Lease", Lease),
 }
@@ -57,12 +58,21 @@ class ClusterState:
     nodes: dict[str, Node] = field(default_factory=dict)
     jobs: dict[str, Job] = field(default_factory=dict)
     pods: dict[str, Pod] = field(default_factory=dict)
+    workloads: dict[str, Pod] = field(default_factory=dict)
+    """Other people's pods, which a drain evicts."""
     crs: dict[str, NodeWrightObject] = field(default_factory=dict)
     leases: dict[str, Lease] = field(default_factory=dict)
 
     def of(self, kind: str) -> dict[str, Any]:
         """The objects of a kind."""
-        kinds = {"Node": self.nodes, "Job": self.jobs, "Pod": self.pods, "NodeWright": self.crs, "Lease": self.leases}
+        kinds = {
+            "Node": self.nodes,
+            "Job": self.jobs,
+            "Pod": self.pods,
+            "Workload": self.workloads,
+            "NodeWright": self.crs,
+            "Lease": self.leases,
+        }
         return kinds[kind]  # type: ignore[return-value]
 
     def apply(self, moment: Moment) -> None:

@@ -8,8 +8,9 @@ from typing import Any, Final
 from controller_runtime.testing import workload_pods
 from controller_runtime.testing.ledger import Event
 from controller_runtime.transport import PatchType
-from nodewright.model.objects import Node
+from nodewright.model.objects import Node, Pod
 from tests.faults.conftest import OpenWorld
+from tests.faults.journal import ClusterState
 from tests.faults.reading import KEY, claimed, entries
 from tests.faults.world import CR, POD, World, package
 
@@ -70,7 +71,8 @@ class Drains:
                 case "blocked" | "refused":
                     return cordoned and f"{KEY}/drainBlocked_{CR}" in shown
                 case "terminating":
-                    return cordoned and self._evictions()["slow-terminating"] > 0
+                    slow = self.world.journal.now.workloads["slow-terminating"]
+                    return cordoned and slow.metadata.deletion_timestamp is not None
                 case "drained":
                     return ("apply", "in_progress") in stages
                 case "interrupted":
@@ -80,18 +82,31 @@ class Drains:
 
         return look
 
-    def _evictions(self) -> Counter[str]:
-        return Counter(
-            one.name for one in self.world.requests() if one.resource == "pods/eviction" and one.code in (200, 201)
-        )
+    def _evicted(self) -> set[str]:
+        """The pods that went by eviction, as etcd has it; each from a cordoned node, and before any Job came there (INT-1, INT-2).
+
+        The audit log cannot tell: an eviction whose sender is killed may be carried out, and logged as failed.
+        """
+        cluster, evicted = ClusterState(), set()
+        for moment in self.world.journal.moments:
+            cluster.apply(moment)
+            if moment.kind == "Workload" and moment.new is None and _is_evicted(moment.old):
+                assert is_cordoned(cluster.nodes[moment.old.spec.node_name]), f"{moment.name} left an open node"
+                evicted.add(moment.name)
+            elif moment.kind == "Job" and moment.old is None:
+                node = claimed(moment.new).node
+                left = [name for name, pod in cluster.workloads.items() if pod.spec.node_name == node]
+                assert not left, f"Job {moment.name} came to {node} while {left} were there"
+        return evicted
 
     def check(self) -> None:
         """INT-2, INT-6, INT-16: each pod is evicted once, on a cordoned node, and no node keeps the cordon."""
-        accepted, now = self._evictions(), self.world.journal.now
-        gone_by_hand = {"guard-held", "scratch-blocked"}
+        now = self.world.journal.now
         expected = {f"web-{phase}" for phase in PHASES} | {"kept-refused", "slow-terminating"}
-        assert dict(accepted) == dict.fromkeys(sorted(expected), 1), accepted
-        assert not gone_by_hand & accepted.keys()
+        asked = [one for one in self.world.requests() if one.resource == "pods/eviction"]
+        assert self._evicted() == expected, asked
+        assert {one.name for one in asked} == expected  # and never the two that went by hand
+        assert Counter(one.name for one in asked if one.code in (200, 201)) <= Counter(expected), asked
         assert not [node.name for node in now.nodes.values() if node.spec.unschedulable or _cordon(node)]
         interrupts = Counter(
             claimed(m.new).node
@@ -104,6 +119,10 @@ class Drains:
 def node_of(phase: str) -> str:
     """The node whose drain is interrupted in that phase; budget 1 takes them by name."""
     return f"node-{PHASES.index(phase)}-{phase}"
+
+
+def _is_evicted(pod: Pod) -> bool:
+    return any(condition.reason == "EvictionByEvictionAPI" for condition in pod.status.conditions)
 
 
 def _cordon(node: Node) -> bool:

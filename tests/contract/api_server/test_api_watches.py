@@ -90,7 +90,9 @@ async def test_a_streaming_list_ends_with_a_marked_bookmark(api: Api) -> None:
     assert bookmark["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
     assert int(bookmark["object"]["metadata"]["resourceVersion"]) >= int(made.version)
     await _map(api, "b")
-    assert _told(await events.next()) == ("ADDED", "b")
+    while (event := await events.next()) is not None and event["type"] == "BOOKMARK":
+        assert "annotations" not in event["object"]["metadata"]  # plain ones may come at any time; only one is marked
+    assert _told(event) == ("ADDED", "b")
 
 
 @pytest.mark.parametrize(
