@@ -1,10 +1,12 @@
-"""What the contract demands beside the Jobs, written without any decision: a node's records, its Jobs' marks, events (CON-8 to CON-16).
+"""What the contract demands beside the Jobs, written without any decision: a node's records, its Jobs' marks, events (CON-8 to CON-16),
+and the deletion of finished Jobs that are too many (JOB-18).
 
 `floor` makes them when it is asked for the contract's writes, each with as few requests as there can be.
 """
 
 import contextlib
 import itertools
+from collections import deque
 from datetime import UTC, datetime
 from typing import Any
 
@@ -15,12 +17,14 @@ from nodewright.model import node_state, pick
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR, PlanSettings
+from nodewright.operator.settings import Settings
 from nodewright.workloads.configmaps import node_metadata
 
 CONFIG_MAP = Resource(group="", version="v1", plural="configmaps", kind="ConfigMap", namespaced=True)
 NODE = Resource(group="", version="v1", plural="nodes", kind="Node", namespaced=False)
 JOB = Resource(group="batch", version="v1", plural="jobs", kind="Job", namespaced=True)
 EVENT = Resource(group="events.k8s.io", version="v1", plural="events", kind="Event", namespaced=True)
+_RETAIN = Settings(agent_image="").job_retain
 _SINCE = "2026-01-01T00:00:00Z"
 
 
@@ -47,6 +51,7 @@ class Records:
         self._cr = cr
         self._settings = settings
         self._numbers = itertools.count()
+        self._retained: deque[str] = deque()
 
     async def waits(self, node: Node) -> None:
         """The Status of a node whose batch comes later."""
@@ -73,7 +78,7 @@ class Records:
         await self._patch(node, self._status("complete", entry), not_ready="False")
 
     async def ended(self, job: str) -> None:
-        """The mark of a Job whose end is on its node, and the event that tells of it."""
+        """The mark of a Job whose end is on its node, the event that tells of it, and the oldest Job's deletion if it is one too many."""
         namespace = self._settings.namespace
         mark = {
             "metadata": {"annotations": {keys.STATE_RECORDED: "true"}, "managedFields": [{}]},
@@ -82,6 +87,9 @@ class Records:
         await self._client.patch(JOB, job, mark, PatchType.MERGE, namespace=namespace)
         event = stage_event(f"{self._cr.name}.{next(self._numbers):x}", cr=self._cr.name, job=job)
         await self._client.create(EVENT, event, namespace="default")
+        self._retained.append(job)
+        if len(self._retained) > _RETAIN:
+            await self._client.delete(JOB, self._retained.popleft(), namespace=namespace, propagation="Background")
 
     def _state(self, entry: Entry) -> dict[str, str]:
         return {keys.node_state_key(self._cr.name): node_state.dump({entry.key: entry})}
