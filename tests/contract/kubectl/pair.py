@@ -23,7 +23,7 @@ _SUBSTITUTES: Final = (
     (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "TIME"),
     (r"[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d [+-]\d{4}", "TIME"),
     (r"(resource ?version\W+)\d+", r"\1VERSION"),
-    (r"(?<![\w.-])(\d+m)?\d+s(?![\w.-])", "AGE"),
+    (r"(?<![\w.-])((\d+m)?\d+s|[1-9]\d?m)(?![\w.-])", "AGE"),  # 119s, 2m, 2m1s, 10m; 500m is a quantity
     (r"(?<=job-)[a-z0-9]{5}\b", "XXXXX"),
     (r"kube-api-access-[a-z0-9]{5}", "kube-api-access-XXXXX"),
     (r"(LIVE|MERGED)-\d+", r"\1"),
