@@ -1,13 +1,14 @@
 """A drain and a reboot go on where they were: the operator is killed in each phase, and the leader changes in mid-reboot (LIF-2)."""
 
 import asyncio
+import contextlib
 from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
 from controller_runtime.testing import workload_pods
 from controller_runtime.testing.ledger import Event
-from controller_runtime.transport import PatchType
+from controller_runtime.transport import NotFound, PatchType
 from nodewright.model.objects import Node, Pod
 from tests.faults.conftest import OpenWorld
 from tests.faults.journal import ClusterState
@@ -48,7 +49,14 @@ class Drains:
         await workload_pods.create(self.world.client, body)
 
     async def let_go(self, phase: str) -> None:
-        """Whatever keeps the node in its phase is taken away."""
+        """Whatever keeps the node in its phase is taken away.
+
+        An eviction whose sender was killed may leave even a pod without a grace period terminating, which a kubelet would end.
+        """
+        web = self.world.journal.now.workloads.get(f"web-{phase}")
+        if web is not None and web.metadata.deletion_timestamp is not None:
+            with contextlib.suppress(NotFound):
+                await self.world.client.delete(POD, web.metadata.name, namespace=WORKLOADS, grace_period_seconds=0)
         match phase:
             case "refused":
                 budgets = workload_pods.RESOURCES["PodDisruptionBudget"]
