@@ -182,7 +182,7 @@ def node_plans(
     """
     plans = list(writes)
     if starting:
-        plans = [p for p in plans if p.suspends or p.marks or p.job_deletes or p.pod_deletes or p.verdicts or p.events]
+        plans = [p for p in plans if p.changes_jobs or p.events]
     plans += [plan for plan in leaving if not plan.empty]
     return tuple(sorted((p for p in plans if p.node.metadata.name not in snapshot.busy), key=_urgency))
 

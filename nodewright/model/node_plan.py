@@ -100,6 +100,14 @@ class JobSuspend:
 
 
 @dataclass(frozen=True, slots=True)
+class JobNudge:
+    """Write the time `at` (RFC 3339) on a Job that gets no pod: any change makes the Job controller look at it again (JOB-9b)."""
+
+    job: Job
+    at: str
+
+
+@dataclass(frozen=True, slots=True)
 class JobDelete:
     """Delete a Job in the foreground, with UID and resourceVersion as preconditions (JOB-8).
 
@@ -164,6 +172,7 @@ NodeStep = (
     | NodeConditions
     | JobVerdict
     | JobLogs
+    | JobNudge
     | JobDelete
     | PodDelete
     | PodEviction
@@ -194,6 +203,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     marks: tuple[JobMark, ...] = ()
     conditions: tuple[NodeCondition, ...] = ()
     verdicts: tuple[JobVerdict | JobLogs, ...] = ()
+    nudges: tuple[JobNudge, ...] = ()
     job_deletes: tuple[JobDelete, ...] = ()
     pod_deletes: tuple[PodDelete, ...] = ()
     evictions: tuple[PodEviction, ...] = ()
@@ -209,9 +219,14 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
         if self.patch is not None and (definite or self.patch.unschedulable is False):
             return Urgency.GIVES_BACK
         begins = self.creates or self.evictions or (self.patch is not None and self.patch.unschedulable)
-        if begins or self.suspends or self.marks or self.verdicts or self.job_deletes or self.pod_deletes:
+        if begins or self.changes_jobs:
             return Urgency.GOES_ON if self.begun else Urgency.BEGINS
         return Urgency.REPORTS
+
+    @property
+    def changes_jobs(self) -> bool:
+        """Whether it writes to Jobs that exist, or to their pods."""
+        return bool(self.suspends or self.marks or self.verdicts or self.nudges or self.job_deletes or self.pod_deletes)
 
     @property
     def is_definite(self) -> bool:
@@ -232,8 +247,8 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     def steps(self) -> Iterator[NodeStep]:
         """What is to be done, in the one right order (LIF-12, JOB-3).
 
-        Suspend or resume, what pods mount, the node's patch, its events, Jobs, marks, conditions, verdicts, deletions, evictions: whatever
-        is written first makes the second write come again after a crash.
+        Suspend or resume, what pods mount, the node's patch, its events, Jobs, marks, conditions, verdicts, nudges, deletions, evictions:
+        whatever is written first makes the second write come again after a crash.
         """
         yield from self.suspends
         if self.metadata is not None:
@@ -246,6 +261,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
         if self.conditions:
             yield NodeConditions(self.conditions)
         yield from self.verdicts
+        yield from self.nudges
         yield from self.job_deletes
         yield from self.pod_deletes
         yield from self.evictions
@@ -263,6 +279,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
             or self.marks
             or self.conditions
             or self.verdicts
+            or self.nudges
             or self.job_deletes
             or self.pod_deletes
             or self.evictions

@@ -1,13 +1,16 @@
 """People delete what they like, nodes come and go, the spec is edited in the middle: each is a signal, and only that (invariant 2)."""
 
 import asyncio
+import json
 
 import pytest
 
+from nodewright.api import keys
 from nodewright.model.objects import Job, Pod
+from nodewright.simulator.installation import NAMESPACE
 from tests.faults.conftest import OpenWorld
 from tests.faults.reading import claimed
-from tests.faults.world import CR, EXPECTATIONS_SECONDS, World, package, scaled
+from tests.faults.world import CR, EXPECTATIONS_SECONDS, JOB, SCALE, World, package, scaled
 
 PACKAGES = {"base": package(), "drivers": package("2.1.0", dependsOn={"base": "1.0.0"})}
 
@@ -17,6 +20,7 @@ async def _until_some(world: World, count: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1200)  # the deadline below has to come first: it says what is stuck
 async def test_jobs_and_pods_deleted_by_hand(worlds: OpenWorld) -> None:
     """B26, B25, JOB-6: what was deleted runs again where it was not over, and nothing else does."""
     count = scaled(40)
@@ -33,6 +37,46 @@ async def test_jobs_and_pods_deleted_by_hand(worlds: OpenWorld) -> None:
         print(f"deleted {deleted} Jobs and pods")
         await world.until_settled(within=180 + EXPECTATIONS_SECONDS)
         await world.check()
+
+
+async def _forgotten_jobs(world: World) -> set[str]:
+    """Replace each Job twice in quick succession, so that the Job controller misses pods; the UIDs of the Jobs that get none."""
+    for name in list(world.journal.now.jobs):
+        body = json.loads(await world.client.get(JOB, name, namespace=NAMESPACE))
+        del body["spec"]["selector"]
+        for meta in (body["metadata"], body["spec"]["template"]["metadata"]):
+            meta["labels"] = {key: value for key, value in meta["labels"].items() if not key.endswith("controller-uid")}
+        del body["metadata"]["uid"], body["metadata"]["resourceVersion"]
+        for _ in range(2):
+            await world.client.delete(JOB, name, namespace=NAMESPACE, propagation="Background")
+            await world.client.create(JOB, body, namespace=NAMESPACE)
+            await asyncio.sleep(world.random.uniform(0.0, 0.03))
+    await asyncio.sleep(20.0)
+    now = world.journal.now
+    served = {owner.uid for pod in now.pods.values() for owner in pod.metadata.owner_references}
+    return {job.metadata.uid for job in now.jobs.values()} - served
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(SCALE <= 1, reason="it waits six minutes: NODEWRIGHT_FAULTS_SCALE=2")
+@pytest.mark.timeout(1200)
+async def test_a_job_that_the_job_controller_forgot_gets_its_pod(worlds: OpenWorld) -> None:
+    """JOB-9b: without a nudge it never would."""
+    count = 30
+    async with worlds([f"node-{number:03d}" for number in range(count)]) as world:
+        await world.start_operator(elect=False)
+        world.rules(":hang")
+        await world.apply({"base": package()})
+        await world.until(lambda: len(world.journal.now.pods) == count, "each node has a pod", within=90)
+        await world.kill_operator()
+        world.rules()
+        forgotten = await _forgotten_jobs(world) or await _forgotten_jobs(world)
+        assert forgotten, "this Job controller misses no pod"
+        await world.start_operator(elect=False)
+        await world.until_settled(within=120 + EXPECTATIONS_SECONDS)
+        jobs = world.journal.now.jobs.values()
+        assert {job.metadata.uid for job in jobs if keys.NUDGED in job.metadata.annotations} == forgotten
+        print(f"{len(forgotten)} of {count} Jobs were nudged")
 
 
 @pytest.mark.slow

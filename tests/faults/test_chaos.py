@@ -105,6 +105,7 @@ class Chaos:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1200)  # its own deadline has to come first: that one says what is stuck
 async def test_everything_at_once(worlds: OpenWorld) -> None:
     """Invariants 1 to 5 and 7 to 9, with two replicas; `NODEWRIGHT_FAULTS_SEED` plays the same harms again."""
     count = scaled(40)

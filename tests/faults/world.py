@@ -50,9 +50,9 @@ READY_SECONDS: Final = 60.0
 LEASE: Final = "nodewright-operator"
 FREE: Final = frozenset({"leases", "events", "tokenreviews", "subjectaccessreviews"})
 """Writes that any replica may send at any time."""
-EXPECTATIONS_SECONDS: Final = 300.0
+EXPECTATIONS_SECONDS: Final = 330.0
 """Kubernetes' own: so long may the Job controller await a pod whose coming it missed, as when the pod or its Job was deleted in that moment
-or the API server was away; until then the Job gets no other, whatever an operator does (JOB-9a)."""
+or the API server was away; until then the Job gets no other, and then only because the operator nudges it (JOB-9a, JOB-9b)."""
 NOTED_SECONDS: Final = 0.5
 """A request that was sent in time may be noted so much later on a busy machine."""
 
@@ -335,6 +335,11 @@ class World:
                 lines.append(
                     f"Job {job.metadata.name} {claim.stage} of {claim.package} on {claim.node} run {claim.run} {conditions} "
                     f"active={job.status.active} failed={job.status.failed} going={job.metadata.deletion_timestamp}"
+                )
+        for pod in (*now.workloads.values(), *now.pods.values()):
+            if pod.status.phase not in ("Succeeded", "Failed") or pod.metadata.deletion_timestamp:
+                lines.append(
+                    f"Pod {pod.metadata.name} on {pod.spec.node_name} {pod.status.phase} going={pod.metadata.deletion_timestamp}"
                 )
         lines = lines[:80]
         lines += [self.processes.log_tail(name, 25) for name in self._kubeconfigs]

@@ -20,6 +20,9 @@ POD_GRACE_SECONDS = 30.0
 OVERDUE_GRACE_SECONDS = 30.0
 DELETION_GRACE_SECONDS = 60.0
 RESUME_GRACE_SECONDS = 120.0
+NUDGE_SECONDS = 330.0
+"""The Job controller stops waiting for a pod that it missed after five minutes, but has no timer for it (JOB-9b)."""
+LONGEST_NUDGE_SECONDS = 3600.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +121,18 @@ def _awaits_pod_since(view: JobView) -> float | None:
     ends = [seconds(s.state.terminated.finished_at) for s in statuses if s.state.terminated is not None]
     ended = max(ends) if ends else seconds(last.metadata.creation_timestamp)
     return max(began, ended + UNPROVEN.after(max(1, view.job.status.failed))) if ended else None
+
+
+def nudge_at(view: JobView) -> float | None:
+    """When to nudge a Job that awaits a pod: ever more rarely, up to an hour apart (JOB-9b). None for any other."""
+    job = view.job
+    if job.finished or job.status.active or job.spec.suspend or view.terminating:
+        return None
+    awaited = _awaits_pod_since(view) if view.evidence.verdict is Verdict.RUNNING else None
+    if awaited is None:
+        return None
+    last = max(awaited, seconds(job.metadata.annotations.get(keys.NUDGED)))
+    return last + min(max(last - awaited, NUDGE_SECONDS), LONGEST_NUDGE_SECONDS)
 
 
 def _of_pods(node: Node, view: JobView, pods: list[Pod]) -> list[StageWarning]:

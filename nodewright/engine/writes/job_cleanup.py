@@ -1,4 +1,7 @@
-"""What happens to a node's Jobs beside starting them: marks, suspension, deletions, verdicts (JOB-3, JOB-8, JOB-10, JOB-16, INT-13b)."""
+"""What happens to a node's Jobs beside starting them: marks, suspension, nudges, deletions, verdicts.
+
+JOB-3, JOB-8, JOB-9b, JOB-10, JOB-16, INT-13b.
+"""
 
 import msgspec
 
@@ -9,14 +12,15 @@ from nodewright.engine.node.evidence import Verdict, has_not_begun
 from nodewright.engine.node.facts import NodeFacts, backs_off, by_package_label, is_stale
 from nodewright.engine.node.job_views import JobView, NodeJobs
 from nodewright.engine.node.progress import retry_at
-from nodewright.engine.node.stage_warnings import needs_fresh_job
+from nodewright.engine.node.stage_warnings import needs_fresh_job, nudge_at
 from nodewright.engine.rollout.batch import Decision, Role
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.stage_events import reboot_events
-from nodewright.model.node_plan import JobDelete, JobLogs, JobMark, JobSuspend, JobVerdict, NodePlan
+from nodewright.model.node_plan import JobDelete, JobLogs, JobMark, JobNudge, JobSuspend, JobVerdict, NodePlan
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import PlanSettings
+from nodewright.model.times import rfc3339
 
 
 def marks(settings: PlanSettings, jobs: NodeJobs) -> tuple[JobMark, ...]:
@@ -98,7 +102,7 @@ def after_reboot(scope: Scope, plan: NodePlan, facts: NodeFacts) -> NodePlan:
     gone = tuple(JobDelete(view.job, "its node booted") for view in facts.jobs.own if not view.terminating)
     strays = tuple(delete for delete in plan.job_deletes if delete.job in facts.jobs.strays)
     return msgspec.structs.replace(
-        plan, events=events, marks=(), suspends=(), verdicts=(), job_deletes=(*strays, *gone)
+        plan, events=events, marks=(), suspends=(), verdicts=(), nudges=(), job_deletes=(*strays, *gone)
     )
 
 
@@ -125,6 +129,20 @@ def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:
             and keys.LAST_LOGS not in annotations
         ):
             found.append(JobLogs(view.job, view.evidence.newest))
+    return tuple(found)
+
+
+def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[float]) -> tuple[JobNudge, ...]:
+    """The Jobs that the Job controller may have forgotten, but for those in `leaving` (JOB-9b); `wakes` gets when others are due."""
+    found = []
+    for view in facts.jobs.own:
+        due = nudge_at(view)
+        if due is None or view.job.metadata.uid in leaving:
+            continue
+        if context.now < due:
+            wakes.append(due)
+        else:
+            found.append(JobNudge(view.job, rfc3339(context.now)))
     return tuple(found)
 
 

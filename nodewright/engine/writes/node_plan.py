@@ -20,7 +20,7 @@ from nodewright.engine.node.unresponsive import stalls_at
 from nodewright.engine.rollout.batch import Decision
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.drain_keys import drain_annotations
-from nodewright.engine.writes.job_cleanup import job_deletes, marks, suspends, verdicts
+from nodewright.engine.writes.job_cleanup import job_deletes, marks, nudges, suspends, verdicts
 from nodewright.engine.writes.node_status import (
     landed,
     node_status,
@@ -55,17 +55,19 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     entries = {**facts.entries, **changed} if changed else facts.entries
     status = node_status(facts, decision, context.mode)
     deletes = job_deletes(context, facts, decision, gate, wakes)
+    leaving = {delete.job.metadata.uid for delete in deletes}
     own_pick = decision.pick or (facts.pick if facts.pick is not None and (facts.pick.over or facts.involved) else None)
     readable = facts.malformed is None
     plan = NodePlan(
         node=facts.node,
-        suspends=suspends(context, facts, gate, {d.job.metadata.uid for d in deletes}),
+        suspends=suspends(context, facts, gate, leaving),
         metadata=_metadata(context, facts.node) if starts.creates or lost_metadata(context, facts) else None,
         patch=_patch(context, facts, decision, gate, starts, entries, status),
         creates=tuple(starts.creates),
         marks=marks(context.scope.settings, facts.jobs) if readable else (),
         conditions=_conditions(context.scope, facts, entries),
         verdicts=verdicts(facts) if readable else (),
+        nudges=nudges(context, facts, leaving, wakes),
         job_deletes=deletes,
         pod_deletes=tuple(PodDelete(pod) for view in facts.jobs.own for pod in view.evidence.surplus),
         evictions=starts.evictions,

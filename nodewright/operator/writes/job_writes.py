@@ -10,7 +10,16 @@ from controller_runtime.cache import Change
 from controller_runtime.clock import Clock
 from controller_runtime.transport import AlreadyExists, ApiError, PatchType, TransportError
 from nodewright.api import keys
-from nodewright.model.node_plan import JobCreate, JobDelete, JobLogs, JobMark, JobSuspend, JobVerdict, PodDelete
+from nodewright.model.node_plan import (
+    JobCreate,
+    JobDelete,
+    JobLogs,
+    JobMark,
+    JobNudge,
+    JobSuspend,
+    JobVerdict,
+    PodDelete,
+)
 from nodewright.model.objects import Job, ObjectMeta, Pod, nodewright_uid
 from nodewright.model.retries import REFUSED
 from nodewright.model.snapshot import ALREADY_EXISTS, CR
@@ -25,13 +34,13 @@ from nodewright.workloads.interrupt_jobs import CONTAINER
 _log = logging.getLogger(__name__)
 FREE_AFTER_SECONDS: Final = 1.0
 """A name whose Job went at once, its pods left to the garbage collector, is used again after this. Made again at once, the Job may get no
-pod for five minutes: the Job controller waits by name for the pod of the old one until it has noticed that there is none (JOB-9)."""
+pod until it is nudged: the Job controller waits by name for the pod of the old one (JOB-9a, JOB-9b)."""
 LOG_BYTES: Final = 8192
 """At most so much of an interrupt's output is kept on its Job (JOB-13)."""
 
 
 class JobWrites:
-    """Creates, marks, suspends and deletes Jobs; deletes failed pods."""
+    """Creates, marks, suspends, nudges and deletes Jobs; deletes failed pods."""
 
     def __init__(self, cluster: Cluster, stores: Stores, clock: Clock) -> None:
         self._cluster = cluster
@@ -111,6 +120,13 @@ class JobWrites:
         """Suspend or resume an unfinished Job (JOB-16)."""
         meta = suspend.job.metadata
         body = {"metadata": {"uid": meta.uid}, "spec": {"suspend": suspend.suspend}}
+        tally.writes += 1
+        await self._cluster.patch(self._target(meta.name, meta.uid), body, PatchType.MERGE)
+
+    async def nudge(self, nudge: JobNudge, tally: Tally) -> None:
+        """Change a Job that gets no pod, so that the Job controller looks at it again (JOB-9b)."""
+        meta = nudge.job.metadata
+        body = {"metadata": {"uid": meta.uid, "annotations": {keys.NUDGED: nudge.at}}}
         tally.writes += 1
         await self._cluster.patch(self._target(meta.name, meta.uid), body, PatchType.MERGE)
 

@@ -13,6 +13,7 @@ from nodewright.model.node_plan import (
     JobDelete,
     JobLogs,
     JobMark,
+    JobNudge,
     JobSuspend,
     JobVerdict,
     NodeConditions,
@@ -129,10 +130,12 @@ class NodeSequence:
         await self._jobs.mark(step, tally)
         memory.told.discard(uid)
 
-    async def _change_job(self, step: JobSuspend | JobVerdict | JobLogs | PodDelete, tally: Tally) -> None:
+    async def _change_job(self, step: JobSuspend | JobNudge | JobVerdict | JobLogs | PodDelete, tally: Tally) -> None:
         match step:
             case JobSuspend():
                 await self._jobs.suspend(step, tally)
+            case JobNudge():
+                await self._jobs.nudge(step, tally)
             case JobVerdict() | JobLogs():
                 await self._jobs.end(step, tally)
             case PodDelete():

@@ -120,6 +120,7 @@ def jobs(draw: st.DrawFn) -> Job:
                     keys.STATE_RECORDED,
                     keys.NODE_UID,
                     keys.UNPROVEN_FAILURES,
+                    keys.NUDGED,
                     keys.ANNOTATION_PACKAGE,
                 ]
             ),

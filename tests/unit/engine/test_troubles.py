@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from nodewright.api import keys
 from nodewright.model.objects import Condition, ContainerState, ContainerStatus, ContainerTerminated, ContainerWaiting
 from nodewright.model.snapshot import Answer
 from nodewright.model.write_key import job_key
@@ -226,6 +227,48 @@ def test_a_job_that_gets_no_further_pod_shows_once_the_next_attempt_is_overdue(e
     assert reason.code == "PodNotCreated"
     world.run()
     assert world.status("n1") == "complete"
+
+
+def nudged_after(world: World, seconds: float) -> list[float]:
+    """Go from one moment that the plan asks for to the next; the seconds after which the Job had a new nudge."""
+    began, found, last = world.now, [], None
+    while (wake := world.plan().wake_at) is not None and wake - began <= seconds:
+        world.now = wake
+        world.settle()
+        if last != (last := world.job(APPLY).metadata.annotations.get(keys.NUDGED)):
+            found.append(wake - began)
+    return found
+
+
+@pytest.mark.parametrize(("end", "back_off"), [(None, 0), ("fail_attempt", 10), ("disrupt", 10)])
+def test_a_job_that_gets_no_pod_is_nudged_ever_more_rarely(end: str | None, back_off: int) -> None:
+    """JOB-9b: the first pod or a further one; the Job stays the same, and so does what people are told."""
+    world = started()
+    uid = world.job(APPLY).metadata.uid
+    if end is not None:
+        world.start(APPLY)
+        getattr(world, end)(APPLY)
+        world.settle()
+    expected = [330, 660, 1320, 2640, 5280, 8880, 12480]
+    assert nudged_after(world, 13000) == pytest.approx([back_off + each for each in expected], abs=20)
+    assert world.job(APPLY).metadata.uid == uid
+    assert warnings(world).count("PodNotCreated") == 1
+    world.run()
+    assert world.status("n1") == "complete"
+
+
+@pytest.mark.parametrize("why", ["runs", "paused"])
+def test_a_job_that_awaits_no_pod_is_not_nudged(why: str) -> None:
+    """JOB-9b."""
+    world = started()
+    if why == "runs":
+        world.start(APPLY)
+    else:
+        world.order(pause="true")
+    world.settle()
+    world.now += 1000
+    world.settle()
+    assert keys.NUDGED not in world.job(APPLY).metadata.annotations
 
 
 def test_a_job_whose_pod_ended_well_waits_for_no_further_one() -> None:

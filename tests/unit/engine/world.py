@@ -18,6 +18,7 @@ from nodewright.model.node_plan import (
     JobDelete,
     JobLogs,
     JobMark,
+    JobNudge,
     JobSuspend,
     JobVerdict,
     NodeConditions,
@@ -146,6 +147,9 @@ class World(Cluster):
                 case PodDelete():
                     self._write(f"delete pod {step.pod.metadata.name}")
                     self.pods.pop(step.pod.metadata.name, None)
+                case JobNudge():
+                    self._write(f"nudge {self.describe(step.job)}")
+                    self.note_on_job(step.job.metadata.name, {keys.NUDGED: step.at})
                 case _:
                     self._change_job(name, step)
 

@@ -18,6 +18,7 @@ from nodewright.model.node_plan import (
     JobDelete,
     JobLogs,
     JobMark,
+    JobNudge,
     NodePatch,
     NodePlan,
 )
@@ -153,6 +154,15 @@ async def test_last_words_that_could_not_be_read_are_not_told_as_silence(
     await apply(bench, Plan(nodes=(NodePlan(node=node, verdicts=(JobLogs(job, Pod(ObjectMeta(name="j1-x"))),)),)))
     (written,) = bench.api.writes("patch", "jobs")
     assert said in written[2]["metadata"]["annotations"][keys.LAST_LOGS]
+
+
+async def test_a_nudge_changes_one_annotation_of_that_very_job(bench: Bench) -> None:
+    """JOB-9b."""
+    bench.add_cr()
+    node, job, at = bench.add_node(), bench.add_job("j1"), "2026-01-01T00:05:30Z"
+    await apply(bench, Plan(nodes=(NodePlan(node=node, nudges=(JobNudge(job, at),)),)))
+    (written,) = bench.api.writes("patch", "jobs")
+    assert written[2] == {"metadata": {"uid": job.metadata.uid, "annotations": {keys.NUDGED: at}}}
 
 
 async def test_a_foreign_job_of_that_name_is_never_touched_and_asked_for_ever_more_seldom(bench: Bench) -> None:
