@@ -18,6 +18,7 @@ IN_ORDER = (
     "marks",
     "conditions",
     "verdicts",
+    "nudges",
     "job_deletes",
     "pod_deletes",
     "evictions",
