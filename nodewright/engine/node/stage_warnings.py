@@ -123,14 +123,9 @@ def _awaits_pod_since(view: JobView) -> float | None:
     return max(began, ended + UNPROVEN.after(max(1, view.job.status.failed))) if ended else None
 
 
-def nudge_at(view: JobView) -> float | None:
-    """When to nudge a Job that awaits a pod: ever more rarely, up to an hour apart (JOB-9b). None for any other."""
-    job = view.job
-    if job.finished or job.status.active or job.spec.suspend or view.terminating:
-        return None
-    awaited = _awaits_pod_since(view) if view.evidence.verdict is Verdict.RUNNING else None
-    if awaited is None:
-        return None
+def nudge_at(job: Job, no_pod: StageWarning) -> float:
+    """When to nudge the Job of a `PodNotCreated` warning: at growing intervals, an hour at most (JOB-9b)."""
+    awaited = no_pod.due - POD_GRACE_SECONDS
     last = max(awaited, seconds(job.metadata.annotations.get(keys.NUDGED)))
     return last + min(max(last - awaited, NUDGE_SECONDS), LONGEST_NUDGE_SECONDS)
 

@@ -135,14 +135,14 @@ def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:
 def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[float]) -> tuple[JobNudge, ...]:
     """The Jobs that the Job controller may have forgotten, but for those in `leaving` (JOB-9b); `wakes` gets when others are due."""
     found = []
-    for view in facts.jobs.own:
-        due = nudge_at(view)
-        if due is None or view.job.metadata.uid in leaving:
+    for warning in facts.stage_warnings:
+        if warning.code is not Code.POD_NOT_CREATED or warning.key in leaving:
             continue
-        if context.now < due:
-            wakes.append(due)
-        else:
-            found.append(JobNudge(view.job, rfc3339(context.now)))
+        for job in (view.job for view in facts.jobs.own if view.job.metadata.uid == warning.key):
+            if context.now < (due := nudge_at(job, warning)):
+                wakes.append(due)
+            else:
+                found.append(JobNudge(job, rfc3339(context.now)))
     return tuple(found)
 
 
