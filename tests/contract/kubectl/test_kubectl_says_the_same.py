@@ -43,6 +43,6 @@ def _both(real: Said, embedded: Said) -> list[str]:
 
 
 @pytest.mark.parametrize("age", ["0s", "119s", "2m", "2m1s", "9m59s", "10m", "45m"])
-def test_ages_are_not_compared_and_quantities_are(age: str) -> None:
+def test_ages_are_not_compared_and_hundreds_of_millicores_are(age: str) -> None:
     assert Said(0, f"node {age} 500m", "").lines() == Said(0, "node 7s 500m", "").lines()
     assert Said(0, f"node {age} 500m", "").lines() != Said(0, f"node {age} 250m", "").lines()

@@ -235,8 +235,10 @@ def nudged_after(world: World, seconds: float) -> list[float]:
     while (wake := world.plan().wake_at) is not None and wake - began <= seconds:
         world.now = wake
         world.settle()
-        if last != (last := world.job(APPLY).metadata.annotations.get(keys.NUDGED)):
+        nudged = world.job(APPLY).metadata.annotations.get(keys.NUDGED)
+        if nudged != last:
             found.append(wake - began)
+        last = nudged
     return found
 
 
@@ -250,7 +252,7 @@ def test_a_job_that_gets_no_pod_is_nudged_ever_more_rarely(end: str | None, back
         getattr(world, end)(APPLY)
         world.settle()
     expected = [330, 660, 1320, 2640, 5280, 8880, 12480]
-    assert nudged_after(world, 13000) == pytest.approx([back_off + each for each in expected], abs=20)
+    assert nudged_after(world, 13000) == pytest.approx([back_off + each for each in expected], abs=2)
     assert world.job(APPLY).metadata.uid == uid
     assert warnings(world).count("PodNotCreated") == 1
     world.run()
