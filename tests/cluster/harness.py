@@ -35,7 +35,7 @@ AGENT_IMAGE: Final = "ghcr.io/example/agent:7.1.0"
 SETTINGS: Final[Mapping[str, str]] = {
     "AGENT_IMAGE": AGENT_IMAGE,
     "JOB_BACKOFF_LIMIT": "1",
-    "JOB_TTL_FAILED": "1m",
+    "JOB_TTL_FAILED": "2h",  # longer than any scenario on any machine: when it is over, a failed stage runs again
     "LEADER_ELECT": "true",
     "METRICS_SECURE": "false",
     "ENABLE_WEBHOOKS": "false",
@@ -63,6 +63,8 @@ class Stage:
         self._outcomes: dict[str, concurrent.futures.Future[None]] = {}
         self._rules: list[Rule] = []
         self._loop = asyncio.new_event_loop()
+        # Scenarios run kubectl in threads, and some of it waits: asyncio's own pool is smaller than `AT_ONCE` on two cores.
+        self._loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(2 * AT_ONCE))
         self._thread = threading.Thread(target=self._loop.run_forever, name="stage", daemon=True)
         self._serving: list[asyncio.Task[Any]] = []
         self._playing: concurrent.futures.Future[None] | None = None

@@ -59,7 +59,7 @@ async def test_a_package_that_fails_for_good_stops_and_says_so(s: Scenario) -> N
     assert node in stalled["message"]
     job = s.job(node=node)
     await s.until(lambda: s.job(node=node).key("state-recorded") == "true", "the Job is marked")
-    assert s.job(node=node).spec["ttlSecondsAfterFinished"] == 60
+    assert s.job(node=node).spec["ttlSecondsAfterFinished"] == 7200
     warning = await s.until_event("Apply", node)
     assert (warning.type, warning.action) == ("Warning", "apply")
     await s.never(lambda: s.ran("apply") > 2, "a failed stage runs again without a signal", during=5)
@@ -115,12 +115,14 @@ async def test_jobs_deleted_in_the_background_run_again_but_never_beside_their_o
 
 @scenario(within=160)
 async def test_when_a_failed_jobs_ttl_is_over_the_stage_runs_once_more(s: Scenario) -> None:
-    """JOB-6, B113: exactly one new Job, not before the TTL (one minute here)."""
+    """JOB-6, B113: exactly one new Job, not before the TTL, which the test cuts short."""
     (node,) = await s.nodes(1)
     s.rules("stage=apply,attempt=1-2:fail=1")
     await s.apply({"tuning": package()})
     await s.until_node(node, "erroring", within=60)
     await s.never(lambda: s.ran("apply") > 2, "it ran before the TTL was over", during=45)
+    await s.until(lambda: s.job(node=node).key("state-recorded") == "true", "the Job has its TTL")
+    await s.merge(JOB, s.job(node=node).name, {"spec": {"ttlSecondsAfterFinished": 45}})
     await s.until_status("complete", within=50)
     assert s.ran("apply") == 3
 
