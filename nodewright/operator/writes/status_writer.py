@@ -84,6 +84,8 @@ class _Lane:
     driven: bool = False
     news: anyio.Event | None = None
     last_write: float = float("-inf")
+    is_ending: bool = False
+    """An offer since the last write said so. To know it means to go through all nodes, which not every pass should."""
     last_hurry: float = float("-inf")
     """When a draft was last written that did not wait for the pace."""
     shown: anyio.Event | None = None
@@ -213,13 +215,14 @@ class StatusWriter:
         longest = max(BUSY_SECONDS, size / LARGE_BYTES_PER_SECOND)
         patience = min(max(size / BUSY_BYTES_PER_SECOND, SETTLE_SECONDS), longest)
         due = max(paced, min(offer.at + SHORTEST, offer.since + patience))
-        if due <= now and offer.draft.is_ending():
-            return min(offer.at + ENDING_SECONDS, offer.since + longest)
-        return due
+        if due > now:
+            return due
+        lane.is_ending = lane.is_ending or offer.draft.is_ending()
+        return min(offer.at + ENDING_SECONDS, offer.since + longest) if lane.is_ending else due
 
     async def _write(self, name: str, lane: _Lane) -> None:
         """Write the newest offer, or find that there is nothing to write."""
-        offer, lane.newest = lane.newest, None
+        offer, lane.newest, lane.is_ending = lane.newest, None, False
         current = self._stores.nodewrights.get(name)
         if offer is None or current is None or current.metadata.uid != offer.source.metadata.uid:
             return

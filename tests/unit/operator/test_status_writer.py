@@ -315,6 +315,18 @@ async def test_a_last_stage_that_takes_long_is_shown_all_the_same(bench: Bench) 
     assert status(bench)["rollout"] == 2
 
 
+async def test_whether_a_batch_is_ending_is_asked_once_a_write(bench: Bench) -> None:
+    """CON-6: the answer takes a look at every node, and each pass of a large batch's last stage asked for it."""
+    bench.add_cr()
+    await offer(bench, Draft())
+    drafts = [Draft(rollout=number, is_ending=True) for number in range(50)]
+    for draft in drafts:
+        await offer(bench, draft)
+        await anyio.sleep(0.2)
+    assert len(writes(bench)) == 2
+    assert sum(draft.asked for draft in drafts) == 2
+
+
 async def test_a_slow_server_gets_no_two_writes_within_a_second(bench: Bench) -> None:
     """CON-6: the pace was counted from when the request went out, and the server had the next status half a second after the last."""
     bench.add_cr()
