@@ -14,6 +14,7 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.engine.gates.gate import Gate, may_be_gated
+from nodewright.engine.memo.healthy_progress import after_progress
 from nodewright.engine.memo.kept_pass import KeptPass
 from nodewright.engine.memo.node_configmaps import NodeConfigMaps
 from nodewright.engine.memo.node_record import NodeRecord
@@ -21,6 +22,7 @@ from nodewright.engine.memo.resting import Resting
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts, evaluate
+from nodewright.engine.node.job_views import NO_VIEWS, view_jobs
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.predecessors import has_to_uninstall, selects
 from nodewright.engine.writes.leaving import carries
@@ -198,7 +200,8 @@ class CRResults:
         objects, cr, label, configs = snapshot.objects, self.scope.name, record.label, self.configs
         jobs, pods, all_jobs = objects.jobs_on(cr, label), objects.pods_on(cr, label), objects.jobs_at(label)
         held = self.configmaps.foreign.held.get(record.metadata_name, self.held)
-        same = record.jobs is jobs and record.pods is pods and record.held is held and record.configs is configs
+        only_work = record.held is held and record.configs is configs
+        same = only_work and record.jobs is jobs and record.pods is pods
         if same and record.all_jobs is all_jobs:
             return False
         name, record.all_jobs = record.node.metadata.name, all_jobs
@@ -206,16 +209,28 @@ class CRResults:
             self.unmet[name] = record.node
             return True
         if not same:
-            record.jobs, record.pods, record.held, record.configs, record.current = jobs, pods, held, configs, False
+            record.jobs, record.pods, record.held, record.configs = jobs, pods, held, configs
             if record.selected:
-                self._keep(
-                    record, evaluate(self.scope, record.node, jobs, pods, held, configs, self.selected.get(name))
-                )
+                self._renew(record, held, only_work=only_work)
+            else:
+                record.current = False
         self.lasting_gates.pop(name, None)
         if record.selected and may_be_gated(self.selected[name], all_jobs):
             self.unsettled_gates.add(name)
             return True
         return not same
+
+    def _renew(self, record: NodeRecord, held: Mapping[str, Reason], *, only_work: bool) -> None:
+        """Make the facts of a selected node from its record. With `only_work` nothing but its Jobs and pods have changed."""
+        node, last = record.node, self.selected.get(record.node.metadata.name)
+        if last is not None and last.node.metadata.uid != node.metadata.uid:
+            last = None
+        views = view_jobs(self.scope, node, record.jobs, record.pods, NO_VIEWS if last is None else last.jobs.names)
+        if only_work and last is not None and (facts := after_progress(last, views)) is not None:
+            record.current &= facts.stage_warnings == last.stage_warnings
+        else:
+            record.current, facts = False, evaluate(self.scope, node, views, held, self.configs, last)
+        self._keep(record, facts)
 
     def put(self, facts: NodeFacts) -> None:
         """The only way into `selected`: cohorts and outcomes look at the nodes that they are told of."""

@@ -16,7 +16,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.install_lane import next_stage, package_facts
 from nodewright.engine.node.interrupt_group import Group, form_groups
-from nodewright.engine.node.job_views import NO_VIEWS, JobView, NodeJobs, view_jobs
+from nodewright.engine.node.job_views import JobView, NodeJobs
 from nodewright.engine.node.owed import follow_interrupts, needs_cordon, owed_interrupts
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.recording import Ended, Recorded, failed_for_good, record, speaks_for
@@ -27,7 +27,7 @@ from nodewright.engine.node.version_changes import follow_versions, forget_unbeg
 from nodewright.model import node_state, pick
 from nodewright.model.node_plan import JobCreate
 from nodewright.model.node_state import Entry, Malformed, NodeState, Stage, State
-from nodewright.model.objects import Job, Node, Pod, Taint
+from nodewright.model.objects import Node, Taint
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code, Reason
 from nodewright.workloads.claims import package_label
@@ -128,8 +128,7 @@ def _preference(node: Node, last_status: str) -> tuple[int, bool, str]:
 def evaluate(
     scope: Scope,
     node: Node,
-    jobs: tuple[Job, ...],
-    pods: tuple[Pod, ...],
+    views: NodeJobs,
     held: Mapping[str, Reason],
     configs: Mapping[str, ConfigTarget] = NO_CONFIGS,
     last: NodeFacts | None = None,
@@ -138,9 +137,6 @@ def evaluate(
     their pods mount and the changes that land now. `last` are the facts of the same node in the same scope as they were: they save
     work, and change no result."""
     annotations = node.metadata.annotations
-    if last is not None and last.node.metadata.uid != node.metadata.uid:
-        last = None
-    views = view_jobs(scope, node, jobs, pods, last.jobs.names if last is not None else NO_VIEWS)
     at_work = [view for view in views.own if not view.job.finished]
     unfinished = bool(at_work)
     before, malformed = _state_of(scope, node, last)
@@ -199,15 +195,20 @@ def evaluate(
         begun=bool(entries) or bool(views.own) or own_cordon or malformed is not None,
         configured=any(e.config or e.config_keys or is_of_unknown_config(e) for e in before.values()),
         with_config=tuple([e.name for e in unsent.values() if e.config or is_of_unknown_config(e)]),
-        stage_warnings=(*find_unresponsive(node, views.own), *find_stage_warnings(node, views.own, views.abandoned))
-        if views.own or views.abandoned
-        else (),
+        stage_warnings=warnings_of(node, views),
         group=group,
         cordon_needed=unfinished or any(_needs_cordon(scope, p) for p in under_way),
         cordon_begun=any(_runs_under_cordon(scope, p) for p in under_way),
         cordon_ahead_of_interrupt=any(_comes_to_interrupt(scope, p) for p in under_way),
         cordon_ahead=any(not p.begun and _needs_cordon(scope, p) for p in left),
     )
+
+
+def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:
+    """What the node's stages are warned of, now or later."""
+    if not views.own and not views.abandoned:
+        return ()
+    return (*find_unresponsive(node, views.own), *find_stage_warnings(node, views.own, views.abandoned))
 
 
 def _state_of(scope: Scope, node: Node, last: NodeFacts | None) -> tuple[NodeState, str | None]:

@@ -111,8 +111,8 @@ def view_jobs(
     owned = by_owner(pods)
     for job in jobs:
         kept, its_pods = seen.get(job.metadata.name), owned.get(job.metadata.uid, ())
-        if kept is not None and kept.job is job and _are_same(kept.pods, its_pods):
-            own.append(kept)
+        if kept is not None and kept.job is job:
+            own.append(kept if _are_same(kept.pods, its_pods) else _view(scope, job, kept.claim, its_pods))
             continue
         claim = claim_of(job)
         is_known = kept is not None and kept.package is not None and kept.job.metadata.labels == job.metadata.labels
