@@ -140,7 +140,7 @@ def _terminating_is_gone() -> AbstractContextManager[object]:
     def without(scope: Any, node: Node, jobs: Any, *rest: Any) -> job_views.NodeJobs:
         return view_jobs(scope, node, tuple(j for j in jobs if j.metadata.deletion_timestamp is None), *rest)
 
-    return mock.patch.object(facts, "view_jobs", without)
+    return mock.patch.object(results_module, "view_jobs", without)
 
 
 def _fresh_run_each_time() -> AbstractContextManager[object]:
