@@ -120,7 +120,7 @@ def at_work() -> World:
 
 
 def test_a_stage_that_runs_well_is_not_looked_at_anew_and_planned_only_for_other_warnings() -> None:
-    """LIF-3: such changes are two of three in a rollout."""
+    """Such changes are most of a rollout; only the end of the Job needs a full evaluation (LIF-3)."""
     world = at_work()
     name = min(world.jobs)
     with (
@@ -138,7 +138,7 @@ def test_a_stage_that_runs_well_is_not_looked_at_anew_and_planned_only_for_other
 
 @settings(max_examples=300, deadline=None, derandomize=True)
 @example(in_turn(pod_is("Pending", ended(0), ended(1)), pods_go, pod_is("Pending", RUNNING)))
-@example(in_turn(pod_is("Pending", NO_IMAGE, RUNNING), disabled, time_passes, pod_is("Pending", NO_IMAGE)))
+@example(in_turn(pod_is("Pending", NO_IMAGE, RUNNING), disabled, disabled, pod_is("Pending", NO_IMAGE)))
 @given(
     st.lists(
         st.tuples(st.sampled_from(HEALTHY) | st.sampled_from(OTHERS), st.booleans(), st.booleans()),
@@ -149,7 +149,7 @@ def test_a_stage_that_runs_well_is_not_looked_at_anew_and_planned_only_for_other
 def test_whatever_jobs_and_pods_do_facts_and_plan_are_those_of_an_engine_that_remembers_nothing(
     moves: list[tuple[Move, bool, bool]],
 ) -> None:
-    """LIF-2"""
+    """What the engine remembers saves work and changes no decision (LIF-2)."""
     world = at_work()
     cr = world.crs[CR_NAME]
     assert cr.spec is not None
