@@ -200,7 +200,7 @@ class CRResults:
         objects, cr, label, configs = snapshot.objects, self.scope.name, record.label, self.configs
         jobs, pods, all_jobs = objects.jobs_on(cr, label), objects.pods_on(cr, label), objects.jobs_at(label)
         held = self.configmaps.foreign.held.get(record.metadata_name, self.held)
-        only_work = record.held is held and record.configs is configs
+        only_work = record.held is held and record.configs is configs  # `_meet` clears `held` when the Node changed
         same = only_work and record.jobs is jobs and record.pods is pods
         if same and record.all_jobs is all_jobs:
             return False
@@ -212,8 +212,6 @@ class CRResults:
             record.jobs, record.pods, record.held, record.configs = jobs, pods, held, configs
             if record.selected:
                 self._renew(record, held, only_work=only_work)
-            else:
-                record.current = False
         self.lasting_gates.pop(name, None)
         if record.selected and may_be_gated(self.selected[name], all_jobs):
             self.unsettled_gates.add(name)
