@@ -1,7 +1,7 @@
-"""New facts from the last ones, where all that happened on a node is that stages which run well went on.
+"""A shortcut for the most common change in a rollout: a healthy Job or its pod made progress.
 
-Two of three changes in a rollout are such: a pod is made, starts, goes from one container to the next, ends, and the Job counts it. They
-change what a stage is warned of and nothing else. `results` asks here before it evaluates a node anew; both give the same facts.
+A pod is created, starts, moves on to its next container, succeeds, and the Job counts it. That changes the node's stage warnings and none
+of its other facts. `results` tries this before it evaluates a node in full; both give the same facts.
 """
 
 from typing import Final
@@ -19,10 +19,12 @@ _WELL: Final = (State.IN_PROGRESS, State.COMPLETE)
 def after_progress(last: NodeFacts, views: NodeJobs) -> NodeFacts | None:
     """The facts with these views of the Jobs, all else being as it was for `last`; None if more than healthy progress is new."""
     before = last.jobs
-    if last.pick is None or len(views.own) != len(before.own) or _has_others(before) or _has_others(views):
+    if last.pick is None:
+        return None  # it may have been dropped as void (ROL-13b), and has to be read from the node again
+    if len(views.own) != len(before.own) or _has_others(before) or _has_others(views):
         return None
     if any(entry.state not in _WELL for entry in last.before.values()):
-        return None  # an attempt that runs takes an entry from `erroring` (JOB-5)
+        return None  # a running attempt moves an entry from `erroring` back to `in_progress` (JOB-5)
     if not all(old is new or _went_on(old, new) for old, new in zip(before.own, views.own, strict=True)):
         return None
     packages = tuple(
@@ -35,12 +37,12 @@ def after_progress(last: NodeFacts, views: NodeJobs) -> NodeFacts | None:
 
 
 def _has_others(views: NodeJobs) -> bool:
-    """Whether something is there beside the own Jobs and their pods."""
+    """Whether there are Jobs of another owner, or pods whose Job is gone."""
     return bool(views.taken or views.strays or views.abandoned)
 
 
 def _went_on(old: JobView, new: JobView) -> bool:
-    """Whether it is the same Job, and runs well as it did."""
+    """Whether it is the same Job, healthy before and now."""
     was, now = old.job.metadata, new.job.metadata
     return (
         (was.uid, was.labels, was.annotations, old.job.spec, old.matches)

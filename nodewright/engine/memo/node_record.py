@@ -16,7 +16,7 @@ from nodewright.model.reason import Reason
 class NodeRecord(msgspec.Struct, eq=False, gc=False):
     """The latest results for one node, each with the inputs it was made from.
 
-    `outcome` is `current` while it was made from the facts of these inputs, or from facts that give the same.
+    `outcome` is `current` while it was made from the facts of these inputs, or only healthy progress without other warnings came since.
     `all_jobs` are those of every CR on the node.
     """
 

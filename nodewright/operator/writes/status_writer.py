@@ -85,7 +85,7 @@ class _Lane:
     news: anyio.Event | None = None
     last_write: float = float("-inf")
     is_ending: bool = False
-    """An offer since the last write said so. To know it means to go through all nodes, which not every pass should."""
+    """All nodes in progress run their last stage. Remembered until the next write, since finding out goes through every node."""
     last_hurry: float = float("-inf")
     """When a draft was last written that did not wait for the pace."""
     shown: anyio.Event | None = None
