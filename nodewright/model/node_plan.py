@@ -85,10 +85,11 @@ class JobCreate(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class JobMark:
-    """Mark a finished Job as recorded and set its TTL, in one write (JOB-3)."""
+    """Mark a finished Job as recorded and set its TTL, in one write (JOB-3). `can_wait`: nothing depends on it yet (JOB-3a)."""
 
     job: Job
     ttl_seconds: int
+    can_wait: bool = False
 
 
 @dataclass(frozen=True, slots=True)

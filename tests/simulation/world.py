@@ -314,7 +314,10 @@ class World:
     def start_operator(self, number: int) -> None:
         """Start a replica with empty memory."""
         start = self._starts[number] = self._starts.get(number, 0) + 1
-        process = Process(self.server, number, start, elect=self.scenario.elect, settings=dict(self.scenario.settings))
+        drawn = self.scenario
+        process = Process(
+            self.server, number, start, elect=drawn.elect, settings=dict(drawn.settings), postpones=drawn.postpones
+        )
         self.processes[number] = self.agents[process.agent] = process
         self._jobs.append(process.task)
         self.note(f"--- {process.agent} starts")

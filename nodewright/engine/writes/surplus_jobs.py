@@ -1,13 +1,16 @@
 """Which finished Jobs go before their TTL (JOB-18): the cluster's pod garbage collector would otherwise remove anybody's pods."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 from nodewright.api import keys
 from nodewright.model.objects import Job
 
 
-def surplus(jobs: Iterable[Job], retain: int) -> list[Job]:
-    """The oldest succeeded and marked Jobs above `retain` finished ones. Failed ones count but never go."""
+def surplus(jobs: Iterable[Job], retain: int, postponed: Container[str] = ()) -> list[Job]:
+    """The oldest succeeded and recorded Jobs above `retain` finished ones. Failed ones count but never go.
+
+    A Job is recorded if it is marked, or its UID is in `postponed` (JOB-3a).
+    """
     finished = [job for job in jobs if job.finished]
     excess = len(finished) - retain
     if excess <= 0:
@@ -16,7 +19,7 @@ def surplus(jobs: Iterable[Job], retain: int) -> list[Job]:
         job
         for job in finished
         if job.condition("Complete") is not None
-        and job.metadata.annotations.get(keys.STATE_RECORDED) == "true"
+        and (job.metadata.annotations.get(keys.STATE_RECORDED) == "true" or job.metadata.uid in postponed)
         and job.metadata.deletion_timestamp is None
     ]
     free.sort(key=lambda job: (job.status.completion_time or "", job.metadata.name))
