@@ -26,6 +26,8 @@ LARGE_ROLLOUT: Final = 250
 """Marks are postponed while at least this many Jobs are unfinished, all CRs together."""
 QUIET_SECONDS: Final = 2.0
 """Postponed marks are written once no Job has ended for this long."""
+QUIET_IN_LARGE_SECONDS: Final = 30.0
+"""The same while the rollout is large: a control plane that is overloaded ends Jobs in bursts, seconds apart."""
 LONGEST_SECONDS: Final = 600.0
 """A mark waits at most this long, or half of its TTL if that is less. A TTL counts from the Job's end, so no Job stays longer for it."""
 AT_ONCE: Final = 16
@@ -67,7 +69,7 @@ class PostponedMarks:
         self._waiting: dict[str, _Postponed] = {}
         self._added = anyio.Event()
         self._unfinished = sum(not job.finished for job in stores.jobs.values())
-        self._quiet_at = 0.0
+        self._last_end = 0.0
         self._failures = 0
         self._is_running = False
         stores.jobs.subscribe(self._follow)
@@ -75,13 +77,17 @@ class PostponedMarks:
     def __contains__(self, uid: object) -> bool:
         return uid in self._waiting
 
+    @property
+    def _is_large(self) -> bool:
+        return self._unfinished >= self._large_rollout
+
     def postpone(self, cr: str, node: str, mark: JobMark) -> bool:
         """Take over a mark whose outcome is recorded; False if the caller has to write it now.
 
         None is taken while postponed marks fail: in a node's own writes the failure shows on the NodeWright.
         """
         meta = mark.job.metadata
-        if not mark.can_wait or self._unfinished < self._large_rollout or self._failures:
+        if not mark.can_wait or not self._is_large or self._failures:
             return False
         key = self._stores.key(meta.name)
         if not _is_unmarked(self._stores.jobs.get(key), meta.uid):
@@ -96,7 +102,7 @@ class PostponedMarks:
         ended = (old is not None and not old.finished) - (new is not None and not new.finished)
         self._unfinished -= ended
         if ended > 0:
-            self._quiet_at = anyio.current_time() + QUIET_SECONDS
+            self._last_end = anyio.current_time()
         if old is not None and old.metadata.uid in self._waiting and not _is_unmarked(new, old.metadata.uid):
             self._done(old)
 
@@ -114,7 +120,7 @@ class PostponedMarks:
                     self._failures, self._added = 0, anyio.Event()
                     await self._added.wait()
                 elif (wait := self._due_in(next(iter(self._waiting.values())))) > 0:
-                    await anyio.sleep(wait)
+                    await anyio.sleep(min(wait, QUIET_SECONDS))  # the rollout may cease to be large
                 elif await self._write_due():
                     self._failures = 0
                 else:
@@ -124,7 +130,8 @@ class PostponedMarks:
             self._is_running = False
 
     def _due_in(self, postponed: _Postponed) -> float:
-        return min(self._quiet_at, postponed.latest) - anyio.current_time()
+        quiet = QUIET_IN_LARGE_SECONDS if self._is_large else QUIET_SECONDS
+        return min(self._last_end + quiet, postponed.latest) - anyio.current_time()
 
     async def _write_due(self) -> bool:
         """One round, the oldest first; whether every write went through. It ends early after `AT_ONCE` failures."""

@@ -12,7 +12,13 @@ from nodewright.model.node_plan import JobMark, NodePlan
 from nodewright.model.objects import Job
 from nodewright.model.plan import Plan
 from nodewright.operator.caches import api_resources
-from nodewright.operator.writes.postponed_marks import AT_ONCE, LARGE_ROLLOUT, LONGEST_SECONDS, QUIET_SECONDS
+from nodewright.operator.writes.postponed_marks import (
+    AT_ONCE,
+    LARGE_ROLLOUT,
+    LONGEST_SECONDS,
+    QUIET_IN_LARGE_SECONDS,
+    QUIET_SECONDS,
+)
 from tests.unit.operator.benchtop import Bench, apply, job_body, started
 from tests.unit.operator.fake_api import refusal
 
@@ -59,12 +65,25 @@ async def test_a_mark_waits_until_no_job_has_ended_for_a_moment(bench: Bench) ->
     await jobs_keep_ending(bench, 30)
     assert (bench.api.writes(), bench.ended) == ([], [])
     assert "uid-a" in bench.executor.postponed
-    await anyio.sleep(QUIET_SECONDS)
+    await anyio.sleep(QUIET_IN_LARGE_SECONDS)
     assert (marked(bench), bench.ended) == (["a"], ["a"])
     assert bench.api.objects["jobs", "a"]["spec"]["ttlSecondsAfterFinished"] == HOUR
     assert "uid-a" not in bench.executor.postponed
     await anyio.sleep(HOUR)
     assert len(bench.api.writes()) == 1
+
+
+async def test_a_short_gap_is_a_quiet_moment_only_when_the_rollout_is_over(bench: Bench) -> None:
+    """An overloaded control plane ended no Job for up to 9 s, and got all the marks on top."""
+    rollout(bench)
+    await mark(bench, succeeded(bench, "a"))
+    await anyio.sleep(10)
+    for number in range(LARGE_ROLLOUT):
+        succeeded(bench, f"running-{number}")
+    await anyio.sleep(QUIET_SECONDS / 2)
+    assert marked(bench) == []
+    await anyio.sleep(QUIET_SECONDS)
+    assert marked(bench) == ["a"]
 
 
 @pytest.mark.parametrize(("unfinished", "can_wait"), [(LARGE_ROLLOUT - 1, True), (LARGE_ROLLOUT, False)])
@@ -137,7 +156,7 @@ async def test_a_write_that_fails_is_tried_again(bench: Bench, error: Exception)
     rollout(bench)
     bench.api.fail_once("patch", "jobs/a", error)
     await mark(bench, succeeded(bench, "a"))
-    await anyio.sleep(QUIET_SECONDS + 2)
+    await anyio.sleep(QUIET_IN_LARGE_SECONDS + 2)
     assert (marked(bench), bench.ended, len(bench.api.writes())) == (["a"], ["a"], 2)
     await mark(bench, succeeded(bench, "b"))
     assert "uid-b" in bench.executor.postponed
@@ -147,7 +166,7 @@ async def test_refused_marks_back_off_keep_no_other_back_and_end_the_postponing(
     rollout(bench)
     bench.api.fail_always("patch", "jobs/bad", refusal(Forbidden, 403))
     await mark(bench, *(succeeded(bench, f"bad-{number}") for number in range(AT_ONCE)), succeeded(bench, "good"))
-    await anyio.sleep(QUIET_SECONDS + 2)
+    await anyio.sleep(QUIET_IN_LARGE_SECONDS + 2)
     assert marked(bench) == ["good"]
     await mark(bench, succeeded(bench, "later"))
     assert marked(bench) == ["good", "later"]
