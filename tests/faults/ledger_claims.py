@@ -154,21 +154,22 @@ def _too_often(steps: Sequence[Entry], history: History, signals: Signals) -> li
         job = history.job(entry)
         if entry.event is Event.END and entry.outcome == "succeeded" and entry.pod_uid not in signals.deleted:
             over[entry.pod_uid] = entry
-        if (
-            entry.event is Event.START
-            and job in history.completed
-            and any(history.job(earlier) == job and not history.twins(earlier, entry) for earlier in over.values())
-        ):
-            wrong.append(
-                f"{entry.pod} of {entry.node} started after {entry.package} {entry.stage} had succeeded in its Job"
-            )
+        if entry.event is Event.START and job in history.completed:
+            wrong += [
+                f"{entry.pod} of {entry.node} started after {entry.package} {entry.stage} had succeeded in its Job, in {earlier.pod}"
+                for earlier in over.values()
+                if history.job(earlier) == job
+                and not (history.twins(earlier, entry) or history.inherited(earlier, entry))
+            ]
     return wrong
 
 
 def _attempts(steps: Sequence[Entry], history: History, backoff_limit: int) -> list[str]:
-    started = Counter(
-        history.job(e) or e.pod_uid for e in steps if e.event is Event.START and e.pod_uid not in history.unanswered
-    )
+    started, first = Counter[str](), dict[str, Entry]()
+    for entry in steps:
+        if entry.event is Event.START and entry.pod_uid not in history.unanswered:
+            earlier = first.setdefault(entry.pod_uid, entry)
+            started[history.job(entry) or entry.pod_uid] += earlier is entry or not history.inherited(earlier, entry)
     return [
         f"Job {history.jobs[job].name if job in history.jobs else job} had {count} attempts, {backoff_limit + 1} allowed"
         for job, count in started.items()

@@ -1,10 +1,12 @@
 """People delete what they like, nodes come and go, the spec is edited in the middle: each is a signal, and only that (invariant 2)."""
 
 import asyncio
+import itertools
 import json
 
 import pytest
 
+from controller_runtime.testing.ledger import Entry
 from nodewright.api import keys
 from nodewright.model.objects import Job, Pod
 from nodewright.simulator.installation import NAMESPACE
@@ -113,6 +115,34 @@ async def test_nodes_that_come_and_go(worlds: OpenWorld) -> None:
             if claimed(job).node_uid not in uids and job.metadata.deletion_timestamp is None
         ]
         assert left == [], f"Jobs of nodes that are gone: {left}"
+
+
+@pytest.mark.slow
+async def test_nodes_that_are_replaced_just_as_a_step_ends(worlds: OpenWorld) -> None:
+    """ROL-19, JOB-11: the Job of the former node may still succeed, on the new one; that counts for nothing, and all stages run there."""
+    names = [f"node-{number:03d}" for number in range(12)]
+    async with worlds(names) as world:
+
+        def succeeded(name: str) -> list[Entry]:
+            ran = world.kubelets.ledger.entries
+            return [e for e in ran if e.node == name and e.container == f"base-{e.stage}" and e.outcome == "succeeded"]
+
+        async def replace(name: str, stage: str) -> set[str]:
+            async with asyncio.timeout(120):
+                while not any(entry.stage == stage for entry in succeeded(name)):  # noqa: ASYNC110 - a ledger tells nobody
+                    await asyncio.sleep(0.005)
+            former = {entry.pod_uid for entry in succeeded(name)}
+            await world.kubelets.delete_node(name)
+            await world.add_nodes(name)
+            return former
+
+        await world.start_operator()
+        await world.apply({"base": package()})
+        formers = await asyncio.gather(*map(replace, names, itertools.cycle(["apply", "config"])))
+        await world.until_settled(within=180)
+        await world.check()
+        for name, former in zip(names, formers, strict=True):
+            assert [e.stage for e in succeeded(name) if e.pod_uid not in former] == ["apply", "config"], name
 
 
 @pytest.mark.slow

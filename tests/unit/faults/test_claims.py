@@ -320,11 +320,17 @@ def test_a_twin_may_start_before_the_pod_that_came_as_the_api_server_died(
 def test_a_pod_may_run_again_on_another_node_of_that_name_and_on_no_other(story: Story) -> None:
     """A node that comes back under its name starts what is still bound to it; on one that stayed nobody starts a pod twice."""
     story.node("a", "apply/in_progress/1")
-    story.job("a", "apply", "1")
+    story.job("a", "apply", "1", "Complete")
     host = Host(story)
-    for _ in range(2):
+    for _ in range(3):
         host.start("p1", job="job-a-apply-1")
         host.end("p1")
-    assert "ran 2 times" in host.check()
+    for says in ("ran 3 times", "had succeeded in its Job", "had 3 attempts"):
+        assert says in host.check()
     story.tell("Node", "a", None)
     assert host.check() == ""
+    for pod in ("p2", "p3"):  # other pods of the Job have no such excuse
+        host.start(pod, job="job-a-apply-1")
+        host.end(pod)
+    for says in ("ran 5 times", "had succeeded in its Job", "had 3 attempts"):
+        assert says in host.check()
