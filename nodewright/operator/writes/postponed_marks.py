@@ -13,13 +13,10 @@ import anyio
 
 from controller_runtime.backoff import Doubling
 from controller_runtime.cache import Change
-from controller_runtime.election import NotLeaderError
-from controller_runtime.transport import ApiError, TransportError
 from nodewright.api import keys
 from nodewright.model.node_plan import JobMark
 from nodewright.model.objects import Job
 from nodewright.operator.caches.informers import Stores
-from nodewright.operator.writes.observed_writes import StaleCache
 
 _log = logging.getLogger(__name__)
 LARGE_ROLLOUT: Final = 250
@@ -67,6 +64,8 @@ class PostponedMarks:
         self._stage_ended = stage_ended
         self._large_rollout = large_rollout
         self._waiting: dict[str, _Postponed] = {}
+        self._again: dict[str, None] = {}
+        """Those of them whose write failed, in the order of their last attempts."""
         self._added = anyio.Event()
         self._unfinished = sum(not job.finished for job in stores.jobs.values())
         self._last_end = 0.0
@@ -97,6 +96,11 @@ class PostponedMarks:
         self._added.set()
         return True
 
+    def has_landed(self, mark: JobMark) -> bool:
+        """Whether the Job was marked since `mark` was planned."""
+        job = self._stores.jobs.get(self._stores.key(mark.job.metadata.name))
+        return job is not None and job.metadata.uid == mark.job.metadata.uid and _is_marked(job)
+
     def _follow(self, change: Change[Job]) -> None:
         old, new = change.old, change.new
         ended = (old is not None and not old.finished) - (new is not None and not new.finished)
@@ -108,6 +112,7 @@ class PostponedMarks:
 
     def _done(self, job: Job) -> None:
         postponed = self._waiting.pop(job.metadata.uid, None)
+        self._again.pop(job.metadata.uid, None)
         if postponed is not None and self._is_running:  # or another process leads, and has told of it (OBS-4)
             self._stage_ended(postponed.cr, postponed.node, job)
 
@@ -119,7 +124,7 @@ class PostponedMarks:
                 if not self._waiting:
                     self._failures, self._added = 0, anyio.Event()
                     await self._added.wait()
-                elif (wait := self._due_in(next(iter(self._waiting.values())))) > 0:
+                elif not self._failures and (wait := self._due_in(next(iter(self._waiting.values())))) > 0:
                     await anyio.sleep(min(wait, QUIET_SECONDS))  # the rollout may cease to be large
                 elif await self._write_due():
                     self._failures = 0
@@ -133,9 +138,19 @@ class PostponedMarks:
         quiet = QUIET_IN_LARGE_SECONDS if self._is_large else QUIET_SECONDS
         return min(self._last_end + quiet, postponed.latest) - anyio.current_time()
 
+    def _due(self) -> Iterator[str]:
+        """The oldest first; last those that failed, which are always due: one that is refused keeps no other back."""
+        again = list(self._again)
+        for uid, postponed in self._waiting.copy().items():
+            if uid not in self._again:
+                if self._due_in(postponed) > 0:
+                    break
+                yield uid
+        yield from again
+
     async def _write_due(self) -> bool:
-        """One round, the oldest first; whether every write went through. It ends early after `AT_ONCE` failures."""
-        left, failed = iter(list(self._waiting)), list[str]()
+        """One round; whether every write went through. It ends early after `AT_ONCE` failures."""
+        left, failed = self._due(), list[str]()
         async with anyio.create_task_group() as group:
             for _ in range(AT_ONCE):
                 group.start_soon(self._write_each, left, failed)
@@ -147,17 +162,15 @@ class PostponedMarks:
             job = None if postponed is None else self._stores.jobs.get(postponed.key)
             if postponed is None or job is None:
                 continue
-            if self._due_in(postponed) > 0:
-                return
             try:
                 await self._write(JobMark(job, postponed.ttl_seconds))
-            except (ApiError, TransportError, NotLeaderError, StaleCache) as error:
+            except Exception as error:  # noqa: BLE001 - one Job's trouble must not end the leader (LIF-4)
                 if uid not in self._waiting:
                     continue  # the Job is gone, or the mark landed all the same
                 if not failed:
                     _log.warning("Job %s was not marked: %s", job.metadata.name, error, extra={"cr": postponed.cr})
                 failed.append(uid)
-                self._waiting[uid] = self._waiting.pop(uid)  # to the end: one that is refused keeps no other back
+                self._again[uid] = self._again.pop(uid, None)
                 return
             self._done(job)
 
@@ -166,4 +179,8 @@ def _is_unmarked(job: Job | None, uid: str) -> bool:
     """Whether it is the Job of that UID, and still needs its mark."""
     if job is None or job.metadata.uid != uid or job.metadata.deletion_timestamp is not None:
         return False
-    return job.metadata.annotations.get(keys.STATE_RECORDED) != "true"
+    return not _is_marked(job)
+
+
+def _is_marked(job: Job) -> bool:
+    return job.metadata.annotations.get(keys.STATE_RECORDED) == "true"

@@ -151,7 +151,39 @@ async def test_what_happens_to_the_job_meanwhile_ends_the_wait(
     assert (len(bench.api.writes()), bench.ended) == (writes, ["a"])
 
 
-@pytest.mark.parametrize("error", [TransportError("cut", sent=None), NotLeaderError("late"), refusal(Forbidden, 403)])
+async def test_a_mark_that_is_needed_just_as_it_is_due_is_written_and_told_once(bench: Bench) -> None:
+    """OBS-4: it lands while the plan that needs it is still at the node's patch."""
+    rollout(bench)
+    job = succeeded(bench, "a")
+    await mark(bench, job)
+    await anyio.sleep(QUIET_IN_LARGE_SECONDS - 0.2)
+    bench.api.delays = lambda _verb, what: 0.4 if what.startswith("nodes/") else 0.0
+    await apply(bench, Plan(nodes=(started(bench.add_node("n2"), marks=(JobMark(job, HOUR),)),)))
+    await anyio.sleep(5)
+    assert (len(bench.api.writes("patch", "jobs/a")), bench.ended) == (1, ["a"])
+
+
+@pytest.mark.parametrize("first_due", ["in a gap", "at its latest"])
+async def test_a_write_that_failed_waits_for_no_quiet_moment_again_and_hurries_no_other(
+    bench: Bench, first_due: str
+) -> None:
+    rollout(bench)
+    bench.api.fail_once("patch", "jobs/a", TransportError("cut", sent=None))
+    await mark(bench, succeeded(bench, "a"))
+    if first_due == "in a gap":
+        await anyio.sleep(QUIET_IN_LARGE_SECONDS + 0.5)
+    else:
+        await jobs_keep_ending(bench, LONGEST_SECONDS - 10)
+        await mark(bench, succeeded(bench, "younger"))
+        await jobs_keep_ending(bench, 10)
+    await jobs_keep_ending(bench, 3)
+    await mark(bench, succeeded(bench, "later"))
+    assert marked(bench) == ["a"]
+
+
+@pytest.mark.parametrize(
+    "error", [TransportError("cut", sent=None), NotLeaderError("late"), refusal(Forbidden, 403), ValueError("no JSON")]
+)
 async def test_a_write_that_fails_is_tried_again(bench: Bench, error: Exception) -> None:
     rollout(bench)
     bench.api.fail_once("patch", "jobs/a", error)
