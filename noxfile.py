@@ -136,7 +136,7 @@ def types(session: nox.Session) -> None:
 @nox.session
 def unit(session: nox.Session) -> None:
     """Tests that need nothing but Python."""
-    _python(session, "pytest", "-n", "auto", *(session.posargs or ["tests/unit", "tests/e2e"]))
+    _python(session, "pytest", "-n", "auto", "--dist", "worksteal", *(session.posargs or ["tests/unit", "tests/e2e"]))
 
 
 @nox.session
@@ -168,7 +168,7 @@ def _simulation(*chosen: str) -> list[str]:
     return [
         "env",
         f"NODEWRIGHT_SIMULATION_SEEDS={seeds}",
-        *_pytest("-n", "auto", *(chosen or ["tests/simulation"])),
+        *_pytest("-n", "auto", "--dist", "worksteal", *(chosen or ["tests/simulation"])),
     ]
 
 
