@@ -21,7 +21,7 @@ import nox
 
 nox.needs_version = ">=2024.10"
 nox.options.default_venv_backend = "none"
-nox.options.sessions = ["lint", "types", "unit", "other-pythons", "clusters"]
+nox.options.sessions = ["lint", "checks", "other-pythons", "clusters"]
 nox.options.error_on_missing_interpreters = False
 
 # A `kill` of nox ends what it runs, as Ctrl-C does; else a playground would stay behind.
@@ -113,6 +113,13 @@ def _with_what_is_left(command: Sequence[str]) -> list[str]:
     return ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh", *command]
 
 
+def _sharing_cores(command: Sequence[str]) -> list[str]:
+    """The command, with control planes that share the machine: Go collects garbage more rarely, and takes half of the cores."""
+    return ["env", "GOGC=300", f"GOMAXPROCS={max((os.cpu_count() or 1) // 2, 1)}", *command]
+
+
+_SPREAD = ["-n", "auto", "--dist", "worksteal"]
+_UNIT = ["tests/unit", "tests/e2e"]
 _LINT = (
     [sys.executable, "-m", "ruff", "check", "."],
     [sys.executable, "-m", "ruff", "format", "--check", "."],
@@ -136,7 +143,13 @@ def types(session: nox.Session) -> None:
 @nox.session
 def unit(session: nox.Session) -> None:
     """Tests that need nothing but Python."""
-    _python(session, "pytest", "-n", "auto", "--dist", "worksteal", *(session.posargs or ["tests/unit", "tests/e2e"]))
+    _python(session, "pytest", *_SPREAD, *(session.posargs or _UNIT))
+
+
+@nox.session
+def checks(session: nox.Session) -> None:
+    """`types` and `unit` side by side."""
+    _side_by_side(session, types=[[sys.executable, "-m", "mypy"]], unit=[_pytest(*_SPREAD, *_UNIT)])
 
 
 @nox.session
@@ -168,11 +181,12 @@ def _simulation(*chosen: str) -> list[str]:
     return [
         "env",
         f"NODEWRIGHT_SIMULATION_SEEDS={seeds}",
-        *_pytest("-n", "auto", "--dist", "worksteal", *(chosen or ["tests/simulation"])),
+        *_pytest(*_SPREAD, *(chosen or ["tests/simulation"])),
     ]
 
 
 _CONTRACT = ["-n", "3", "--dist", "worksteal", "tests/contract"]
+_SEEDS = "tests/simulation/test_simulation.py::test_no_seed_breaks_an_invariant_and_all_converge"
 _CHART = ["-p", "no:xdist", "tests/chart"]
 _FAULTS = ["-n", "2", "--dist", "worksteal", "tests/faults"]
 
@@ -184,11 +198,13 @@ def clusters(session: nox.Session) -> None:
     embedded, control_plane = (
         _pytest("-p", "no:xdist", "--backend", backend, "tests/cluster") for backend in ("embedded", "control-plane")
     )
+    # The seeds first: their deadline allows for the time in which the other streams leave them next to nothing.
+    seeds, others = _simulation(_SEEDS), _simulation("tests/simulation", "--deselect", _SEEDS)
     _side_by_side(
         session,
-        contract=[_pytest(*_CONTRACT), _with_what_is_left(_simulation())],
-        embedded=[embedded, _pytest(*_CHART), _pytest(*_FAULTS)],
-        control_plane=[control_plane],
+        contract=[_sharing_cores(_pytest(*_CONTRACT)), _with_what_is_left(seeds), _with_what_is_left(others)],
+        embedded=[_sharing_cores(embedded), _pytest(*_CHART), _sharing_cores(_pytest(*_FAULTS))],
+        control_plane=[_sharing_cores(control_plane)],
     )
 
 

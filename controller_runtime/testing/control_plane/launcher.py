@@ -44,6 +44,7 @@ from controller_runtime.testing.control_plane.credentials import (
 from controller_runtime.testing.control_plane.keeper import Keeper
 
 _READY_WITHIN = 120.0
+_INHERITED = frozenset({"PATH", "HOME", "TMPDIR", "GOGC", "GOMAXPROCS"})
 _API_SERVER = "kube-apiserver"
 _CONTROLLER_MANAGER = "kube-controller-manager"
 
@@ -301,7 +302,7 @@ class ControlPlane(Cluster):
         )
 
     def _launch(self, name: str, command: Sequence[str]) -> None:
-        environment = {name: value for name, value in os.environ.items() if name in {"PATH", "HOME", "TMPDIR"}}
+        environment = {name: value for name, value in os.environ.items() if name in _INHERITED}
         self._running().start(name, command, log=self.log_files[name], environment=environment)
 
     def _built(self) -> Programs:
