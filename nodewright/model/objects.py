@@ -307,6 +307,11 @@ class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
         return None
 
     @property
+    def marked(self) -> bool:
+        """Whether it carries the annotation that says its outcome is in node state (JOB-3)."""
+        return self.metadata.annotations.get(keys.STATE_RECORDED) == "true"
+
+    @property
     def finished(self) -> bool:
         """Complete or Failed (JOB-12); `FailureTarget` alone is not the end yet."""
         # Asked of every Job in every pass: a generator is three times as dear.

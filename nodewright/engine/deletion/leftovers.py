@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 
-from nodewright.api import keys
 from nodewright.engine.memo.node_record import NodeRecord
 from nodewright.engine.memo.results import CRResults
 from nodewright.engine.node.cr_scope import Scope
@@ -108,7 +107,7 @@ def _tells(pick: Pick | None, published: Mapping[str, Any]) -> bool:
 
 
 def _is_news(job: Job) -> bool:
-    return job.finished and job.metadata.annotations.get(keys.STATE_RECORDED) != "true"
+    return job.finished and not job.marked
 
 
 def _with_news(scope: Scope, record: NodeRecord, plan: NodePlan, snapshot: Snapshot) -> NodePlan:

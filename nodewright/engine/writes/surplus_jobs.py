@@ -2,7 +2,6 @@
 
 from collections.abc import Container, Iterable
 
-from nodewright.api import keys
 from nodewright.model.objects import Job
 
 
@@ -19,7 +18,7 @@ def surplus(jobs: Iterable[Job], retain: int, postponed: Container[str] = ()) ->
         job
         for job in finished
         if job.condition("Complete") is not None
-        and (job.metadata.annotations.get(keys.STATE_RECORDED) == "true" or job.metadata.uid in postponed)
+        and (job.marked or job.metadata.uid in postponed)
         and job.metadata.deletion_timestamp is None
     ]
     free.sort(key=lambda job: (job.status.completion_time or "", job.metadata.name))

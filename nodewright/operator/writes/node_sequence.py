@@ -124,10 +124,8 @@ class NodeSequence:
 
     async def _mark(self, cr: CR, plan: NodePlan, step: JobMark, memory: WriteMemory, tally: Tally) -> None:
         uid = step.job.metadata.uid
-        if uid not in memory.told and self._postponed.has_landed(step):
-            return
         if uid not in memory.told and uid not in self._postponed:
-            if self._postponed.postpone(cr.name, plan.node.name, step):
+            if self._postponed.has_landed(step) or self._postponed.postpone(cr.name, plan.node.name, step):
                 return
             # First: a mark that lands without an answer is not planned again (OBS-4).
             memory.told.add(uid)

@@ -13,7 +13,6 @@ import anyio
 
 from controller_runtime.backoff import Doubling
 from controller_runtime.cache import Change
-from nodewright.api import keys
 from nodewright.model.node_plan import JobMark
 from nodewright.model.objects import Job
 from nodewright.operator.caches.informers import Stores
@@ -65,7 +64,7 @@ class PostponedMarks:
         self._large_rollout = large_rollout
         self._waiting: dict[str, _Postponed] = {}
         self._again: dict[str, None] = {}
-        """Those of them whose write failed, in the order of their last attempts."""
+        """The waiting marks whose write failed, in the order of their last attempts."""
         self._added = anyio.Event()
         self._unfinished = sum(not job.finished for job in stores.jobs.values())
         self._last_end = 0.0
@@ -99,7 +98,7 @@ class PostponedMarks:
     def has_landed(self, mark: JobMark) -> bool:
         """Whether the Job was marked since `mark` was planned."""
         job = self._stores.jobs.get(self._stores.key(mark.job.metadata.name))
-        return job is not None and job.metadata.uid == mark.job.metadata.uid and _is_marked(job)
+        return job is not None and job.metadata.uid == mark.job.metadata.uid and job.marked
 
     def _follow(self, change: Change[Job]) -> None:
         old, new = change.old, change.new
@@ -139,7 +138,7 @@ class PostponedMarks:
         return min(self._last_end + quiet, postponed.latest) - anyio.current_time()
 
     def _due(self) -> Iterator[str]:
-        """The oldest first; last those that failed, which are always due: one that is refused keeps no other back."""
+        """The marks to write now: the oldest first, then those that failed before, so that a refused one holds up no other."""
         again = list(self._again)
         for uid, postponed in self._waiting.copy().items():
             if uid not in self._again:
@@ -179,8 +178,4 @@ def _is_unmarked(job: Job | None, uid: str) -> bool:
     """Whether it is the Job of that UID, and still needs its mark."""
     if job is None or job.metadata.uid != uid or job.metadata.deletion_timestamp is not None:
         return False
-    return not _is_marked(job)
-
-
-def _is_marked(job: Job) -> bool:
-    return job.metadata.annotations.get(keys.STATE_RECORDED) == "true"
+    return not job.marked
