@@ -169,7 +169,8 @@ def _attempts(steps: Sequence[Entry], history: History, backoff_limit: int) -> l
     for entry in steps:
         if entry.event is Event.START and entry.pod_uid not in history.unanswered:
             earlier = first.setdefault(entry.pod_uid, entry)
-            started[history.job(entry) or entry.pod_uid] += earlier is entry or not history.inherited(earlier, entry)
+            if earlier is entry or not history.inherited(earlier, entry):
+                started[history.job(entry) or entry.pod_uid] += 1
     return [
         f"Job {history.jobs[job].name if job in history.jobs else job} had {count} attempts, {backoff_limit + 1} allowed"
         for job, count in started.items()
