@@ -198,7 +198,7 @@ def clusters(session: nox.Session) -> None:
     embedded, control_plane = (
         _pytest("-p", "no:xdist", "--backend", backend, "tests/cluster") for backend in ("embedded", "control-plane")
     )
-    # The seeds first: their deadline allows for the time in which the other streams leave them next to nothing.
+    # The seeds run first: only their timeout is long enough to get almost no CPU while the other streams are busy.
     seeds, others = _simulation(_SEEDS), _simulation("tests/simulation", "--deselect", _SEEDS)
     _side_by_side(
         session,
