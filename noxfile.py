@@ -1,7 +1,7 @@
 """Every check, test suite and demonstration by name: ``nox -l`` lists them, ``nox`` alone is ``make test``.
 
-Sessions run in the environment that the Makefile made from the locked requirements, unless they need other versions. Call it as
-``.venv/bin/nox``. ``tests/tiers.py`` lists the sessions of ``make test`` and ``make test-all``.
+Sessions run in the environment that the Makefile made from the locked requirements, unless they need other versions.
+Call it as ``.venv/bin/nox``. ``tests/tiers.py`` lists the sessions of ``make test`` and ``make test-all``.
 """
 
 import os
@@ -48,7 +48,10 @@ def _python(session: nox.Session, module: str, *arguments: str, codes: tuple[int
 
 
 def _report(session: nox.Session) -> Path:
-    """Where `tests/tiers.py` looks for the session's results. `other-pythons-3.12` reports as a part of `other-pythons`."""
+    """Where `tests/tiers.py` looks for the session's results.
+
+    `other-pythons-3.12` reports as a part of `other-pythons`.
+    """
     folder = Path("build/reports", re.sub(r"-3\.\d+$", "", session.name))
     folder.mkdir(parents=True, exist_ok=True)
     return folder / f"{session.name}.xml"
@@ -61,12 +64,16 @@ def _pytest(session: nox.Session, paths: Sequence[str], *options: str, **env: st
 
 
 def _build_control_plane(session: nox.Session) -> None:
-    """Builds with its progress in sight. Without Go it says so in one line; the tests then skip, or fail when CI is set."""
+    """Builds with its progress in sight. Without Go it says so in one line; the tests then skip, or fail when CI is
+    set.
+    """
     _python(session, "controller_runtime.testing.control_plane", codes=(0, 1))
 
 
 def _from_conda_forge(session: nox.Session, name: str, *packages: str) -> Path:
-    """The folder with the programs of `packages`, installed once into the cache; skips the session without micromamba."""
+    """The folder with the programs of `packages`, installed once into the cache; skips the session
+    without micromamba.
+    """
     default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nodewright"
     prefix = Path(os.environ.get("NODEWRIGHT_CACHE") or default) / name
     if not (prefix / ".ready").exists():
@@ -121,7 +128,10 @@ def promises(session: nox.Session) -> None:
 
 
 def _cluster(session: nox.Session, backend: str, *options: str, **env: str) -> None:
-    """Each worker has a cluster and an operator of its own. There are more workers than cores, since they mostly wait."""
+    """Each worker has a cluster and an operator of its own.
+
+    There are more workers than cores, since they mostly wait.
+    """
     workers = ["-n", str(min(_CORES + 1, 4))]
     _pytest(session, ["tests/cluster"], *workers, "--backend", backend, *options, **_SHARED_CORES, **env)
 
@@ -135,7 +145,9 @@ def cluster_control_plane(session: nox.Session) -> None:
 
 @nox.session
 def chart(session: nox.Session) -> None:
-    """The Helm chart against kustomize's manifests, its schema and a real control plane; Helm is built from its Go module."""
+    """The Helm chart against kustomize's manifests, its schema and a real control plane; Helm is built from its Go
+    module.
+    """
     _build_control_plane(session)
     _pytest(session, ["tests/chart"], *_SPREAD)
 
@@ -147,7 +159,9 @@ def _play_seeds(session: nox.Session, start: int, stop: int) -> None:
 
 @nox.session(name="simulation-short")
 def simulation_short(session: nox.Session) -> None:
-    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 60 seeds."""
+    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 60
+    seeds.
+    """
     _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "not slow")
     _play_seeds(session, 0, _SHORT_SEEDS)
 
@@ -342,7 +356,9 @@ def audit(session: nox.Session) -> None:
 
 @nox.session
 def bench(session: nox.Session) -> None:
-    """The benchmark: wall, CPU, memory, requests beside a floor; others by name: ``-- admission``, ``costs``, ``fleet`` …"""
+    """The benchmark: wall, CPU, memory, requests beside a floor; others by name: ``-- admission``, ``costs``, ``fleet``
+    …
+    """
     module, arguments = "tests.benchmarks", list(session.posargs)
     if arguments and arguments[0].isidentifier():
         module = f"{module}.{arguments.pop(0)}"
@@ -357,7 +373,9 @@ def playground(session: nox.Session) -> None:
 
 @nox.session
 def kind(session: nox.Session) -> None:
-    """A kind cluster with images built from the checkout, and the demonstration rolled out on it; skipped without Docker."""
+    """A kind cluster with images built from the checkout, and the demonstration rolled out on it; skipped without
+    Docker.
+    """
     missing = [program for program in ("docker", "kind", "kubectl") if shutil.which(program) is None]
     if missing:
         session.skip(f"not on the PATH: {', '.join(missing)}")

@@ -1,4 +1,7 @@
-"""Builds the files of a release into dist/: the wheel, the chart, the krew archive and its manifest. `nox -s release` runs it."""
+"""Builds the files of a release into dist/: the wheel, the chart, the krew archive and its manifest.
+
+`nox -s release` runs it.
+"""
 
 import argparse
 import hashlib

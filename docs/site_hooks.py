@@ -1,4 +1,6 @@
-"""What mkdocs needs: the pages of the checkout's root, and links that leave `docs/` as plain text, since the site has only pages."""
+"""What mkdocs needs: the pages of the checkout's root, and links that leave `docs/` as plain text, since the site has
+only pages.
+"""
 
 import posixpath
 import re

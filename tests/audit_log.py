@@ -1,7 +1,7 @@
 """Reads one user's requests from an API server's audit log: who asks for what is known exactly there, and nowhere else.
 
-A request counts once, by its id, at the time it was received; `watch` requests log twice. Replicas share their user and their user
-agent; where each has a token of its own, its ID tells whose request it was. There are no bodies.
+A request counts once, by its id, at the time it was received; `watch` requests log twice. Replicas share their user and
+their user agent; where each has a token of its own, its ID tells whose request it was. There are no bodies.
 """
 
 from collections import Counter
@@ -41,8 +41,9 @@ class _Entry(msgspec.Struct, gc=False, rename="camel"):
 
 
 class Request(msgspec.Struct, frozen=True, gc=False):
-    """One answered request: verb and `resource/subresource`, HTTP status, when it was received (seconds since 1970), and the ID of the
-    token it came with."""
+    """One answered request: verb and `resource/subresource`, HTTP status, when it was received (seconds since 1970),
+    and the ID of the token it came with.
+    """
 
     verb: str
     resource: str

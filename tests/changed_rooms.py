@@ -1,4 +1,5 @@
-"""The unit tests of the rooms that changed since the main branch, for `nox -s quick`: `python -m tests.changed_rooms` prints them.
+"""The unit tests of the rooms that changed since the main branch, for `nox -s quick`: `python -m tests.changed_rooms`
+prints them.
 
 Rooms only: what else rests on a changed module is found by the whole `nox -s unit`. Relies on git.
 """
@@ -24,7 +25,9 @@ _ROOMS: Final = (
 
 
 def unit_tests(changed: Iterable[str], there: Iterable[str]) -> list[str]:
-    """The folders of `there` that test the changed paths; those of the docs always, since they hold the docs to the code."""
+    """The folders of `there` that test the changed paths; those of the docs always, since they hold the docs to the
+    code.
+    """
     chosen = {"tests/unit/docs"}
     for path in changed:
         match Path(path).parts:

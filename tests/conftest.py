@@ -1,7 +1,8 @@
 """Fixtures of all tests that need a cluster.
 
-By default that is a real control plane, built once and started once a run; ``NODEWRIGHT_TEST_KUBECONFIG`` names another cluster (kind),
-of which the caller is administrator. Without Go and without built programs these tests are skipped; where ``CI`` is set they fail.
+By default that is a real control plane, built once and started once a run; ``NODEWRIGHT_TEST_KUBECONFIG`` names another
+cluster (kind), of which the caller is administrator. Without Go and without built programs these tests are skipped;
+where ``CI`` is set they fail.
 """
 
 import asyncio
@@ -81,7 +82,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def control_plane_programs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Programs:
     """The built programs of a control plane; builds them the first time, with a line of progress past pytest's capture.
 
-    ``NODEWRIGHT_TEST_KUBERNETES`` names a folder with the programs of another Kubernetes version, which run on the built etcd.
+    ``NODEWRIGHT_TEST_KUBERNETES`` names a folder with the programs of another Kubernetes version, which run on the
+    built etcd.
     """
     capture = request.config.pluginmanager.getplugin("capturemanager")
     with capture.global_and_fixture_disabled():

@@ -1,6 +1,8 @@
-"""Deadlines that count the time the machine had to spare: a test that waits for an outcome does not fail because others ran beside it.
+"""Deadlines that count the time the machine had to spare: a test that waits for an outcome does not fail because others
+ran beside it.
 
-How long something takes is measured by benchmarks and by tests that say so; a wait only tells a slow system from one that is stuck.
+How long something takes is measured by benchmarks and by tests that say so; a wait only tells a slow system from one
+that is stuck.
 """
 
 import asyncio
@@ -13,7 +15,9 @@ from typing import Final
 STRETCH: Final = 4.0
 """A deadline becomes so many times as long where somebody waited for a CPU all the time."""
 SLOW: Final = 2.0
-"""Nothing tells how fast a CPU is, or how much of it a neighbour on the host takes: an idle machine may take so many times as long."""
+"""Nothing tells how fast a CPU is, or how much of it a neighbour on the host takes: an idle machine may take so many
+times as long.
+"""
 _PRESSURE: Final = Path("/proc/pressure/cpu")
 
 

@@ -48,7 +48,9 @@ REFUSED: Final[tuple[tuple[str, str, str], ...]] = (
     ("LOG_LEVEL", "loud", "must be one of debug, info, warning, error"),
     ("LOG_FORMAT", "xml", "must be one of json, console"),
 )
-"""Values that are refused, with what is said of each: by the operator at its start, and by the chart before it is sent (CON-26, CON-27)."""
+"""Values that are refused, with what is said of each: by the operator at its start, and by the chart before it is sent
+(CON-26, CON-27).
+"""
 
 
 class _Asked(Mapping[str, str]):

@@ -1,7 +1,8 @@
 """Runs `make test` or `make test-all`: `python -m tests.tiers test`.
 
-A tier is a list of nox sessions. They run one after another, also after a failure, and a summary of each suite's result, time and
-skipped tests comes last. The sessions leave their JUnit reports in `REPORTS`, which is where the counts come from.
+A tier is a list of nox sessions. They run one after another, also after a failure, and a summary of each suite's
+result, time and skipped tests comes last. The sessions leave their JUnit reports in `REPORTS`, which is where the
+counts come from.
 """
 
 import contextlib
@@ -26,7 +27,9 @@ NO_GO = "No Go on the PATH"
 
 @dataclass(frozen=True)
 class Step:
-    """Sessions to run in order. `background` runs beside them at the lowest priority, so it must not depend on the real clock."""
+    """Sessions to run in order. `background` runs beside them at the lowest priority, so it must not depend on the real
+    clock.
+    """
 
     sessions: tuple[str, ...]
     background: str | None = None

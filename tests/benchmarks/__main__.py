@@ -1,11 +1,11 @@
 """``python -m tests.benchmarks``: rollouts on a real control plane, each beside its floors, held against the targets.
 
-Every case starts a fresh control plane three times: for its two floors and for the operator. Everything shares this machine, so wall times
-mean something beside their floor only, and only when nothing else runs here. The exit code is 0 when everything ran, whatever was
-reached.
+Every case starts a fresh control plane three times: for its two floors and for the operator. Everything shares this
+machine, so wall times mean something beside their floor only, and only when nothing else runs here. The exit code is 0
+when everything ran, whatever was reached.
 
-``--profile`` runs the operator under cProfile and prints where its main thread spent its time. Deterministic profiling makes Python
-code about twice as slow and C code not at all: take call counts and proportions from it, never seconds.
+``--profile`` runs the operator under cProfile and prints where its main thread spent its time. Deterministic profiling
+makes Python code about twice as slow and C code not at all: take call counts and proportions from it, never seconds.
 """
 
 import argparse
@@ -65,7 +65,8 @@ def _run(case: Case, options: argparse.Namespace, console: Console) -> CaseResul
         rollout = measure_rollout(case, idle_seconds=options.idle_seconds, profile=profile)
         result = CaseResult(case=case, rollout=rollout, floor=floor, jobs_alone=jobs_alone)
         console.print(
-            f"  operator: {rollout.wall_seconds:.1f} s, {result.wall_ratio:.2f} floors, {rollout.cpu_seconds:.1f} CPU s, "
+            f"  operator: {rollout.wall_seconds:.1f} s, {result.wall_ratio:.2f} floors, "
+            f"{rollout.cpu_seconds:.1f} CPU s, "
             f"{rollout.peak_rss_mib:.0f} MiB, {rollout.writes_per_node:.1f} writes a node"
         )
         if profile is not None:

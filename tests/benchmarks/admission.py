@@ -1,10 +1,11 @@
 """``python -m tests.benchmarks.admission``: how long a review takes while the operator rolls out to 1,000 nodes.
 
-A fresh control plane, simulated kubelets, the operator's replicas with their webhooks served (two, as `deploy/` has them: one leads), and a
-process that asks them as an API server does through their Service: over HTTPS, on connections that are kept, each replica's share of 200
-reviews of a 100 KiB NodeWright at once, once a second, from before the rollout begins until it is complete; once in between a NodeWright
-with 1,000 packages. A round's clock starts when its first review is sent, and each review's when
-it is. Targets: p99 under a second, and under 100 ms for the 1,000 packages.
+A fresh control plane, simulated kubelets, the operator's replicas with their webhooks served (two, as `deploy/` has
+them: one leads), and a process that asks them as an API server does through their Service: over HTTPS, on connections
+that are kept, each replica's share of 200 reviews of a 100 KiB NodeWright at once, once a second, from before the
+rollout begins until it is complete; once in between a NodeWright with 1,000 packages. A round's clock starts when its
+first review is sent, and each review's when it is. Targets: p99 under a second, and under 100 ms for the 1,000
+packages.
 """
 
 import argparse
@@ -62,7 +63,9 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """The rollout's wall seconds, the leader's peak MiB, cores kept busy by strangers, and the replicas' CPU milliseconds a review."""
+    """The rollout's wall seconds, the leader's peak MiB, cores kept busy by strangers, and the replicas' CPU
+    milliseconds a review.
+    """
 
     wall: float
     peak: float
@@ -114,8 +117,9 @@ def review(item: dict[str, Any]) -> bytes:
 
 
 class Connection:
-    """One connection that is kept, as an API server keeps it. It costs the asking process a fifth of what a review costs the operator, so
-    that the latency is the operator's."""
+    """One connection that is kept, as an API server keeps it. It costs the asking process a fifth of what a review
+    costs the operator, so that the latency is the operator's.
+    """
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader

@@ -1,7 +1,7 @@
 """A fleet of the older operator taken over on a real control plane: how long, and how many writes a node (MIG-4).
 
-Run `python -m tests.benchmarks.adoption [nodes]`; without a number it takes over 5,000. The nodes have no kubelet: nothing runs on them,
-since every package was complete.
+Run `python -m tests.benchmarks.adoption [nodes]`; without a number it takes over 5,000. The nodes have no kubelet:
+nothing runs on them, since every package was complete.
 """
 
 import asyncio
@@ -107,7 +107,8 @@ def main(count: int) -> None:
         jobs = [each for each in requests if each.is_write and each.resource.startswith("jobs")]
         adopting = sum(each.resource == "nodes/status" for each in on_nodes)
         print(
-            f"{len(on_nodes) / count:.2f} writes a node, {adopting / count:.2f} of them with conditions; {len(jobs)} Jobs written; "
+            f"{len(on_nodes) / count:.2f} writes a node, {adopting / count:.2f} of them with conditions; "
+            f"{len(jobs)} Jobs written; "
             f"CPU {probes.cpu_seconds(operator):.1f} s, at most {probes.peak_rss_mib(operator):.0f} MiB"
         )
 

@@ -33,5 +33,6 @@ if __name__ == "__main__":
     for name, policy in (("without a policy", None), ("with a policy", POLICY)):
         took = measure(policy)
         print(
-            f"{name}: {len(took)} reconciles, median {median(took):.1f}, mean {mean(took):.1f}, longest {max(took):.1f} ms"
+            f"{name}: {len(took)} reconciles, median {median(took):.1f}, mean {mean(took):.1f}, "
+            f"longest {max(took):.1f} ms"
         )

@@ -1,7 +1,8 @@
-"""The benchmark's cases: how many nodes, how many packages in a chain, and whether the controller-manager keeps its default limit.
+"""The benchmark's cases: how many nodes, how many packages in a chain, and whether the controller-manager keeps its
+default limit.
 
-A case is asked for by name: a number of nodes (`100`), nodes and packages (`100x3`), `chained`, `default-kcm`, `interrupt` or
-`exponential`. Relied on by the rest of the benchmark.
+A case is asked for by name: a number of nodes (`100`), nodes and packages (`100x3`), `chained`, `default-kcm`,
+`interrupt` or `exponential`. Relied on by the rest of the benchmark.
 """
 
 import os
@@ -16,11 +17,15 @@ JOB_SYNCS = 64
 STEP_SECONDS = 0.2
 """How long a simulated container runs."""
 HEARTBEAT_SECONDS = float(os.environ.get("NODEWRIGHT_BENCH_HEARTBEAT", "300"))
-"""How often each kubelet posts its whole status, nodes spread over the time: a kubelet does so every 5 minutes while nothing changes."""
+"""How often each kubelet posts its whole status, nodes spread over the time: a kubelet does so every 5 minutes while
+nothing changes.
+"""
 KUBELETS = ("--step-seconds", str(STEP_SECONDS), "--heartbeat-seconds", str(HEARTBEAT_SECONDS))
 """Arguments of the simulated kubelets."""
 COMPARED_KUBELETS = (*KUBELETS, "--every-status")
-"""The same where a rollout is compared with a floor: else whoever floods the API server more is spared more writes of pod status."""
+"""The same where a rollout is compared with a floor: else whoever floods the API server more is spared more writes of
+pod status.
+"""
 POLICY = "bench"
 PACKAGES = ("alpha", "beta", "gamma")
 """Names of the packages, in the order of the chain."""

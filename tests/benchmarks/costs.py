@@ -1,7 +1,9 @@
-"""`python -m tests.benchmarks.costs`: what each kind of request costs the API server and etcd, and what other ways of asking would.
+"""`python -m tests.benchmarks.costs`: what each kind of request costs the API server and etcd, and what other ways of
+asking would.
 
-Each kind is sent many times, by itself, to a fresh control plane; the table has CPU milliseconds a request. No controller manages the
-Jobs, so that none adds writes of its own; the controller-manager and one watch of ours see all changes, as in a rollout.
+Each kind is sent many times, by itself, to a fresh control plane; the table has CPU milliseconds a request. No
+controller manages the Jobs, so that none adds writes of its own; the controller-manager and one watch of ours see all
+changes, as in a rollout.
 """
 
 import argparse
@@ -114,8 +116,8 @@ class Requests:
 
     async def _job(self, number: int) -> object:
         body = stage_job(
-            cr=self._cr, package_name="a", package=self._spec.packages["a"], entry=self._entry(), node=self._node_of(number),
-            order=number, settings=self._settings,
+            cr=self._cr, package_name="a", package=self._spec.packages["a"], entry=self._entry(),
+            node=self._node_of(number), order=number, settings=self._settings,
         )  # fmt: skip
         body["metadata"] |= {"name": _name(number), "ownerReferences": []}
         body["spec"]["managedBy"] = "example.com/nobody"
@@ -160,8 +162,8 @@ class Requests:
 
     def _entry(self) -> Entry:
         return Entry(
-            name="a", version="1.0.0", image="registry.example/a", stage=Stage.APPLY, state=State.IN_PROGRESS, run="costs",
-            generation=next(self._turns) + 1,
+            name="a", version="1.0.0", image="registry.example/a", stage=Stage.APPLY, state=State.IN_PROGRESS,
+            run="costs", generation=next(self._turns) + 1,
         )  # fmt: skip
 
 

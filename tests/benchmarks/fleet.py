@@ -1,9 +1,11 @@
-"""`python -m tests.benchmarks.fleet`: one large rollout on a real control plane, then a change of leaders and a new start.
+"""`python -m tests.benchmarks.fleet`: one large rollout on a real control plane, then a change of leaders and a new
+start.
 
-All nodes at once, three packages in a chain. Told are wall, CPU and memory; how long after its last Job a node reads complete; what passes
-took; how late the event loop was, which is also how long the operator waited for a core; how large status is. Then a standby takes
-over from a leader that is stopped, and an operator starts where nobody leads: both until the first write. Everything runs on this machine,
-so only an idle one tells anything by its seconds. The exit code is 0 when everything ran, whatever was reached.
+All nodes at once, three packages in a chain. Told are wall, CPU and memory; how long after its last Job a node reads
+complete; what passes took; how late the event loop was, which is also how long the operator waited for a core; how
+large status is. Then a standby takes over from a leader that is stopped, and an operator starts where nobody leads:
+both until the first write. Everything runs on this machine, so only an idle one tells anything by its seconds. The exit
+code is 0 when everything ran, whatever was reached.
 """
 
 import argparse

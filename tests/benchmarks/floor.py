@@ -1,16 +1,16 @@
 """The floors of the rollout benchmark: the cheapest programs that could do the same Jobs.
 
-The lower one creates the very Jobs the operator would create, each node's next one when its last one is Complete, and does nothing else: no
-node state, no status, no events, no ConfigMaps while the clock runs. With `--records` it also makes the writes that the contract demands
-(`floor_records`), still without a decision: what the operator needs beyond that is its own cost. Same transport, same limit of requests in
-flight, the product's own Job bodies.
+The lower one creates the very Jobs the operator would create, each node's next one when its last one is Complete, and
+does nothing else: no node state, no status, no events, no ConfigMaps while the clock runs. With `--records` it also
+makes the writes that the contract demands (`floor_records`), still without a decision: what the operator needs beyond
+that is its own cost. Same transport, same limit of requests in flight, the product's own Job bodies.
 
 Run it while simulated kubelets serve the nodes:
 
     python -m tests.benchmarks.floor --kubeconfig FILE --nodes 100 --packages 1 --stages apply,config
 
-It prints one JSON line, and `run_floor` returns the same. The Jobs belong to a ConfigMap `floor-<tag>`, so deleting that one
-(`--clean`) lets the cluster collect them.
+It prints one JSON line, and `run_floor` returns the same. The Jobs belong to a ConfigMap `floor-<tag>`, so deleting
+that one (`--clean`) lets the cluster collect them.
 """
 
 import argparse
@@ -270,7 +270,10 @@ async def run_floor(
     batches: Sequence[int] = (),
     records: bool = False,
 ) -> FloorResult:
-    """Run the floor over the first `nodes` nodes (by name) that fit the selector. Raises ValueError when there are fewer."""
+    """Run the floor over the first `nodes` nodes (by name) that fit the selector.
+
+    Raises ValueError when there are fewer.
+    """
     async with Client(config, user_agent="nodewright-floor", max_in_flight=CREATORS) as client:
         found = msgspec.json.decode(await client.list(NODE, label_selector=label_selector), type=_NodeList).items
         chosen = sorted(found, key=lambda node: node.name)[:nodes]

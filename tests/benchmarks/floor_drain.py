@@ -1,4 +1,6 @@
-"""What a floor with an interrupt does to a node beside its Jobs: cordon, evictions, uncordon, with the fewest requests there are."""
+"""What a floor with an interrupt does to a node beside its Jobs: cordon, evictions, uncordon, with the fewest requests
+there are.
+"""
 
 import asyncio
 

@@ -1,5 +1,5 @@
-"""What the contract demands beside the Jobs, written without any decision: a node's records, its Jobs' marks, events (CON-8 to CON-16),
-and the deletion of finished Jobs that are too many (JOB-18).
+"""What the contract demands beside the Jobs, written without any decision: a node's records, its Jobs' marks, events
+(CON-8 to CON-16), and the deletion of finished Jobs that are too many (JOB-18).
 
 `floor` makes them when it is asked for the contract's writes, each with as few requests as there can be.
 """
@@ -78,7 +78,9 @@ class Records:
         await self._patch(node, self._status("complete", entry), not_ready="False")
 
     async def ended(self, job: str) -> None:
-        """The mark of a Job whose end is on its node, the event that tells of it, and the oldest Job's deletion if it is one too many."""
+        """The mark of a Job whose end is on its node, the event that tells of it, and the oldest Job's deletion if it
+        is one too many.
+        """
         namespace = self._settings.namespace
         mark = {
             "metadata": {"annotations": {keys.STATE_RECORDED: "true"}, "managedFields": [{}]},

@@ -34,8 +34,9 @@ def pod_statuses(cluster: ControlPlane) -> int:
 
 
 def wait_untainted(case: Case, cluster: ControlPlane) -> None:
-    """Wait until every node may be worked on: the controller-manager takes a while to take a thousand `not-ready` taints off, which is no
-    part of what is measured. Raises TimeoutError."""
+    """Wait until every node may be worked on: the controller-manager takes a while to take a thousand `not-ready`
+    taints off, which is no part of what is measured. Raises TimeoutError.
+    """
     deadline = time.monotonic() + case.deadline_seconds
     while b"node.kubernetes.io/not-ready" in msgspec.json.encode(cluster.request("GET", "/api/v1/nodes")):
         if time.monotonic() > deadline:
@@ -47,8 +48,9 @@ def wait_untainted(case: Case, cluster: ControlPlane) -> None:
 class MeasuredFloor(msgspec.Struct, kw_only=True):
     """What the floor took, in seconds.
 
-    The clock runs from its first Job to its last. `servers_cpu_seconds` and `all_cpu_seconds` begin before that, with the
-    ConfigMaps, so that they are for the same work as a rollout's. `strangers` is how many cores other programs of this machine kept busy.
+    The clock runs from its first Job to its last. `servers_cpu_seconds` and `all_cpu_seconds` begin before that, with
+    the ConfigMaps, so that they are for the same work as a rollout's. `strangers` is how many cores other programs of
+    this machine kept busy.
     """
 
     wall_seconds: float
@@ -61,7 +63,10 @@ class MeasuredFloor(msgspec.Struct, kw_only=True):
 
 
 def measure_floor(case: Case, *, records: bool) -> MeasuredFloor:
-    """Run it, with the contract's other writes or with Jobs alone. Raises ProcessError when it fails, or when a Job did."""
+    """Run it, with the contract's other writes or with Jobs alone.
+
+    Raises ProcessError when it fails, or when a Job did.
+    """
     with ControlPlane(audit=True, **case.kcm_limits()) as cluster, Processes() as processes:
         kubeconfig = install(cluster)
         kubelets = processes.start_kubelets(cluster.admin_kubeconfig, nodes=case.nodes, arguments=COMPARED_KUBELETS)

@@ -1,4 +1,6 @@
-"""A standby takes over from a leader that is stopped, then an operator starts where nobody leads: both timed until their first write."""
+"""A standby takes over from a leader that is stopped, then an operator starts where nobody leads: both timed until
+their first write.
+"""
 
 import asyncio
 import os
@@ -24,7 +26,9 @@ WARM_SECONDS = 30.0
 async def hand_over(
     cluster: Cluster, processes: Processes, kubeconfig: Path, *, leader: int, cr: str
 ) -> list[tuple[str, str]]:
-    """What was measured, line by line. `leader` is the process named `operator`; the write is the status of an edit of `cr`."""
+    """What was measured, line by line. `leader` is the process named `operator`; the write is the status of an edit of
+    `cr`.
+    """
     async with Client(await load_config(cluster.admin_kubeconfig), user_agent="handover") as client:
         standby = start_operator(processes, kubeconfig, profile=None, more={"POD_NAME": "standby"}, name="standby")
         await asyncio.sleep(WARM_SECONDS)
@@ -48,7 +52,9 @@ async def hand_over(
 
 
 async def _edit(client: Client, cr: str, percent: int) -> Callable[[Any], bool]:
-    """Another budget, which nothing follows from but a write of status; tells of a NodeWright whether its status knows of it."""
+    """Another budget, which nothing follows from but a write of status; tells of a NodeWright whether its status knows
+    of it.
+    """
     budget = {"spec": {"interruptionBudget": {"percent": percent}}}
     edited = msgspec.json.decode(await client.patch(NODEWRIGHT, cr, budget, PatchType.MERGE))
     return lambda found: found["status"].get("observedGeneration", 0) >= edited["metadata"]["generation"]

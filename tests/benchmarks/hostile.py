@@ -1,7 +1,8 @@
-"""`python -m tests.benchmarks.hostile`: what the operator's process takes, and how fast it still answers, when others do their worst.
+"""`python -m tests.benchmarks.hostile`: what the operator's process takes, and how fast it still answers, when others
+do their worst.
 
-Silent connections to each port, nodes with the largest annotations that a kubelet can write, a NodeWright of 1,000 packages; each on an
-embedded cluster of its own, with an operator as in production.
+Silent connections to each port, nodes with the largest annotations that a kubelet can write, a NodeWright of 1,000
+packages; each on an embedded cluster of its own, with an operator as in production.
 """
 
 import argparse

@@ -1,8 +1,9 @@
 """`python -m tests.benchmarks.many`: many NodeWrights on the same nodes, one edited every second.
 
-An embedded cluster on which fifty NodeWrights are complete on a thousand nodes each, and the operator as in production. Every edit raises a
-budget, from which nothing follows but a write of status. Told are passes and requests for each edit, how long a NodeWright waited for its
-pass, and when its status knew of the edit. Then the leader changes, and an operator starts anew.
+An embedded cluster on which fifty NodeWrights are complete on a thousand nodes each, and the operator as in production.
+Every edit raises a budget, from which nothing follows but a write of status. Told are passes and requests for each
+edit, how long a NodeWright waited for its pass, and when its status knew of the edit. Then the leader changes, and an
+operator starts anew.
 """
 
 import argparse

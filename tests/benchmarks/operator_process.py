@@ -13,7 +13,9 @@ LEASE = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/nodewright-
 
 
 def start_with_webhooks(processes: Processes, kubeconfig: Path, *, name: str) -> tuple[int, int]:
-    """As `start_operator`, with webhooks, as the pod of that name; gives its process id and the port they are served at."""
+    """As `start_operator`, with webhooks, as the pod of that name; gives its process id and the port they are served
+    at.
+    """
     (port,) = free_ports(1)
     served = {"WEBHOOK_PORT": f"127.0.0.1:{port}", "ENABLE_WEBHOOKS": "true", "POD_NAME": name}
     return start_operator(processes, kubeconfig, profile=None, more=served, name=name), port
@@ -28,7 +30,8 @@ def start_operator(
     name: str = "operator",
     passes: Path | None = None,
 ) -> int:
-    """Starts it; gives its process id and does not wait. Nothing is changed of its defaults but for the interface it listens on.
+    """Starts it; gives its process id and does not wait. Nothing is changed of its defaults but for the interface it
+    listens on.
 
     `more` settings win. `passes` is where the time of each pass is written.
     """

@@ -1,9 +1,10 @@
-"""What a pass of the engine costs, in milliseconds: the longest of the first ones, one in which nothing changed, and one in which some
-nodes did. The event loop stands still for as long, so no pass should take more than a second.
+"""What a pass of the engine costs, in milliseconds: the longest of the first ones, one in which nothing changed, and
+one in which some nodes did. The event loop stands still for as long, so no pass should take more than a second.
 
-Run `python -m tests.benchmarks.plan_pass [nodes]`; without a number it measures 1,000 nodes, and how a rollout begins on 5,000. A second
-number is that of NodeWrights that are complete on all of these nodes: then their passes are measured, and nothing else. The store
-is played by dicts of tuples; nothing is written. First passes are measured in CPU time, others in the best of several runs.
+Run `python -m tests.benchmarks.plan_pass [nodes]`; without a number it measures 1,000 nodes, and how a rollout begins
+on 5,000. A second number is that of NodeWrights that are complete on all of these nodes: then their passes are
+measured, and nothing else. The store is played by dicts of tuples; nothing is written. First passes are measured in CPU
+time, others in the best of several runs.
 """
 
 import gc
@@ -120,7 +121,9 @@ def begin(count: int) -> None:
 
 
 def deletion_passes(world: World) -> str:
-    """The passes of a new engine on a CR that was deleted, up to the first portion that is written and the one after it."""
+    """The passes of a new engine on a CR that was deleted, up to the first portion that is written and the one after
+    it.
+    """
     before = dict(world.crs)
     world.delete_cr()
     snapshot = snapshot_of(world, dict(world.nodes), _by_node(world.jobs.values()), _by_node(world.pods.values()))
@@ -185,7 +188,8 @@ def beside_each_other(count: int, crs: int) -> None:
             journal.node_changed(nodes[name])
         later += (plan(name)[0] for name in names)
     print(
-        f"{crs} NodeWrights on {count} nodes: {_percentiles(first)} at first, {_percentiles(later)} with {CHANGED} changed"
+        f"{crs} NodeWrights on {count} nodes: {_percentiles(first)} at first, "
+        f"{_percentiles(later)} with {CHANGED} changed"
     )
 
 

@@ -51,7 +51,9 @@ class Meter:
         return {name: round(cpu_seconds(pid) - self._before[name], 2) for name, pid in self._pids.items()}
 
     def strangers(self, known: float) -> float:
-        """How many cores were busy on average with what is not ours, beside `known` seconds of ours that are not in `read`."""
+        """How many cores were busy on average with what is not ours, beside `known` seconds of ours that are not in
+        `read`.
+        """
         ours = sum(self.read().values()) + known
         return max(0.0, busy_seconds() - self._busy - ours) / (time.monotonic() - self._began)
 

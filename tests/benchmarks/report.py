@@ -20,8 +20,8 @@ def print_report(console: Console, machine: str, results: Sequence[CaseResult]) 
 def _cases(results: Sequence[CaseResult]) -> Table:
     table = Table(title="Rollouts", title_justify="left")
     for heading in (
-        "case", "nodes", "Jobs", "wall s", "floor s", "ratio", "Jobs alone s", "CPU s", "of it start", "peak MiB", "writes/node",
-        "late writes", "idle CPU s/min", "idle requests",
+        "case", "nodes", "Jobs", "wall s", "floor s", "ratio", "Jobs alone s", "CPU s", "of it start", "peak MiB",
+        "writes/node", "late writes", "idle CPU s/min", "idle requests",
     ):  # fmt: skip
         table.add_column(heading, justify="right")
     for result in results:

@@ -1,7 +1,8 @@
 """One rollout by the real operator on a fresh control plane: how long, at what cost, and how silent it is afterwards.
 
-The operator is a process of its own with the settings of production (leader election, metrics over TLS, probes, log level info) under
-its service account's token. Its requests are counted from the audit log, its CPU and memory from /proc.
+The operator is a process of its own with the settings of production (leader election, metrics over TLS, probes, log
+level info) under its service account's token. Its requests are counted from the audit log, its CPU and memory from
+/proc.
 """
 
 import asyncio
@@ -35,8 +36,8 @@ POLICIES = Resource(
 )
 QUIET_SECONDS = 8.0
 SETTLE_WITHIN = 120.0
-"""What the operator still writes after `complete` (last events, marks) belongs to the rollout, not to the idle minute: that begins
-when it wrote nothing but its lease for `QUIET_SECONDS`.
+"""What the operator still writes after `complete` (last events, marks) belongs to the rollout, not to the idle minute:
+that begins when it wrote nothing but its lease for `QUIET_SECONDS`.
 """
 
 
@@ -47,10 +48,11 @@ class RolloutFailedError(RuntimeError):
 class RolloutResult(msgspec.Struct, kw_only=True):
     """What one run took. Seconds, MiB, and requests by `verb resource`.
 
-    `cpu_seconds` is the operator's from its start until `complete` and the settling after it; `start_cpu_seconds` of that was gone
-    before the CR was applied. `late_writes` came after `complete` was published. `servers_cpu_seconds` is what the cluster's own
-    processes took while the rollout ran, `all_cpu_seconds` with the operator's until then. `strangers` is how many cores other programs
-    of this machine kept busy meanwhile, `calibration_ms` how slow the machine was (`probes.Calibration`).
+    `cpu_seconds` is the operator's from its start until `complete` and the settling after it; `start_cpu_seconds` of
+    that was gone before the CR was applied. `late_writes` came after `complete` was published. `servers_cpu_seconds` is
+    what the cluster's own processes took while the rollout ran, `all_cpu_seconds` with the operator's until then.
+    `strangers` is how many cores other programs of this machine kept busy meanwhile, `calibration_ms` how slow the
+    machine was (`probes.Calibration`).
     """
 
     wall_seconds: float

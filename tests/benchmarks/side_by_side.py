@@ -1,7 +1,8 @@
 """A rollout and its floor at the same time, each with its own control plane on half of the cores.
 
-On a shared host the machine's speed drifts by more than the two differ, so long runs that take turns say little. Here both meet the
-same drift. They swap their cores every few seconds, and the cores of the one that ends first are kept busy.
+On a shared host the machine's speed drifts by more than the two differ, so long runs that take turns say little. Here
+both meet the same drift. They swap their cores every few seconds, and the cores of the one that ends first are kept
+busy.
 
     python -m tests.benchmarks.side_by_side 1000x3
 """

@@ -1,7 +1,7 @@
 """``python -m tests.benchmarks.simulation``: what `nodewright simulate` costs, by number of nodes.
 
-Three packages, two of them in a chain, with a ConfigMap: six Jobs a node, ten percent of the nodes at once. Each run is a process of its
-own. Target: 1,000 nodes in under 25 s.
+Three packages, two of them in a chain, with a ConfigMap: six Jobs a node, ten percent of the nodes at once. Each run is
+a process of its own. Target: 1,000 nodes in under 25 s.
 """
 
 import argparse

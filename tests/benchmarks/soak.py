@@ -1,8 +1,9 @@
-"""`python -m tests.benchmarks.soak --minutes 120`: rollouts without end, and what the operator's process holds after each.
+"""`python -m tests.benchmarks.soak --minutes 120`: rollouts without end, and what the operator's process holds after
+each.
 
-Every round edits two NodeWrights, now and then replaces a third by one of another name, and exchanges nodes for new ones: whatever is kept
-by name, version or UID and never let go shows as growth. The exit code is 1 when memory grew by more than `MOST_GROWTH` after the first
-quarter, or when tasks, files, sockets or threads were left over.
+Every round edits two NodeWrights, now and then replaces a third by one of another name, and exchanges nodes for new
+ones: whatever is kept by name, version or UID and never let go shows as growth. The exit code is 1 when memory grew by
+more than `MOST_GROWTH` after the first quarter, or when tasks, files, sockets or threads were left over.
 
 Relies on the embedded cluster, or with `--real` on a control plane.
 """

@@ -37,7 +37,9 @@ class CaseResult(msgspec.Struct, kw_only=True):
 
     @property
     def cpu_ratio(self) -> float:
-        """CPU seconds of everything until `complete`, in floors: what the wall ratio tends to when the machine is the limit."""
+        """CPU seconds of everything until `complete`, in floors: what the wall ratio tends to when the machine is the
+        limit.
+        """
         return self.rollout.all_cpu_seconds / self.floor.all_cpu_seconds
 
     @property

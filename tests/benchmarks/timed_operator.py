@@ -1,7 +1,9 @@
-"""`python -m tests.benchmarks.timed_operator FILE …`: the operator, which writes into the file the CPU milliseconds of each plan, and how
-many of them were the garbage collector's; and into a file beside it when the API server accepted each node's `complete`.
+"""`python -m tests.benchmarks.timed_operator FILE …`: the operator, which writes into the file the CPU milliseconds of
+each plan, and how many of them were the garbage collector's; and into a file beside it when the API server accepted
+each node's `complete`.
 
-The event loop stands still for as long. By the clock a pass takes longer wherever the operator shares its core with a control plane.
+The event loop stands still for as long. By the clock a pass takes longer wherever the operator shares its core with a
+control plane.
 """
 
 import gc

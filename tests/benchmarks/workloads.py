@@ -1,7 +1,8 @@
-"""``python -m tests.benchmarks.workloads``: pods of one ReplicaSet under a budget, bound to nodes as a scheduler would, until SIGTERM.
+"""``python -m tests.benchmarks.workloads``: pods of one ReplicaSet under a budget, bound to nodes as a scheduler would,
+until SIGTERM.
 
-A control plane of tests has no scheduler: this binds each pod to the schedulable node with the fewest. Prints `ready` when all run and the
-budget counts them. Floor and rollout have the same one beside them.
+A control plane of tests has no scheduler: this binds each pod to the schedulable node with the fewest. Prints `ready`
+when all run and the budget counts them. Floor and rollout have the same one beside them.
 """
 
 import argparse

@@ -1,4 +1,7 @@
-"""The chart as Helm renders it, and the manifests as kustomize does. Helm is built from its Go module, once, into the cache."""
+"""The chart as Helm renders it, and the manifests as kustomize does.
+
+Helm is built from its Go module, once, into the cache.
+"""
 
 import os
 import subprocess

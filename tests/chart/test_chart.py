@@ -1,4 +1,6 @@
-"""The chart gives what kustomize gives, obeys its values and refuses those it does not know (CON-27, CON-28, OBS-3a)."""
+"""The chart gives what kustomize gives, obeys its values and refuses those it does not know
+(CON-27, CON-28, OBS-3a).
+"""
 
 import copy
 import json
@@ -55,7 +57,9 @@ def environment(manifests: list[Manifest]) -> dict[str, str]:
 
 
 def test_the_chart_gives_the_objects_that_kustomize_gives(render: Render, kustomized: list[Manifest]) -> None:
-    """All but the namespace, which Helm needs before it can write a release into it; the kubelet's pull policy is a value."""
+    """All but the namespace, which Helm needs before it can write a release into it; the kubelet's pull policy is a
+    value.
+    """
     chart = {name: without_helms_marks(each) for name, each in by_name(render()).items()}
     manifests = by_name(kustomized)
     assert manifests.pop("Namespace/nodewright")["metadata"]["name"] == NAMESPACE
@@ -349,7 +353,10 @@ def test_critical_pods_have_the_quota_that_some_clusters_want_for_them(render: R
 
 
 def test_without_a_lease_no_pod_begins_beside_another(render: Render) -> None:
-    """CON-26: `LEADER_ELECT` is false for a single process only. `maxSurge: 0` lets the next pod begin while the last one still ends."""
+    """CON-26: `LEADER_ELECT` is false for a single process only.
+
+    `maxSurge: 0` lets the next pod begin while the last one still ends.
+    """
     deployment = by_name(render("leaderElect=false"))["Deployment/nodewright-operator"]
     assert deployment["spec"]["strategy"] == {"type": "Recreate"}
     assert deployment["spec"]["replicas"] == 1
@@ -417,7 +424,9 @@ def test_crds_stay_when_the_release_goes_unless_told_otherwise(render: Render) -
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in GOLDEN.glob("*.values.yaml")))
 def test_what_is_rendered_is_as_it_was_looked_at(render: Render, name: str) -> None:
-    """`UPDATE_GOLDEN=1` writes it anew. Rights, CRDs and webhooks are left out: they are held to kustomize's by the test above."""
+    """`UPDATE_GOLDEN=1` writes it anew. Rights, CRDs and webhooks are left out: they are held to kustomize's by the
+    test above.
+    """
     name = name.removesuffix(".values")
     manifests = render(files=(GOLDEN / f"{name}.values.yaml",))
     left_out = {

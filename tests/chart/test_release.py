@@ -1,4 +1,6 @@
-"""A release of the chart on a real control plane: installed, upgraded, rolled back, uninstalled, and nothing left that should go."""
+"""A release of the chart on a real control plane: installed, upgraded, rolled back, uninstalled, and nothing left that
+should go.
+"""
 
 import json
 import shutil
@@ -64,7 +66,9 @@ def replicas(cluster: Cluster) -> int:
 def test_a_release_lives_from_installation_to_removal(
     run: Callable[..., str], render: Render, empty_cluster: Cluster, tmp_path: Path
 ) -> None:
-    """An upgrade brings the CRDs too; rolled back and upgraded again all is as before; what is uninstalled leaves CRDs only."""
+    """An upgrade brings the CRDs too; rolled back and upgraded again all is as before; what is uninstalled leaves CRDs
+    only.
+    """
     before = ours(empty_cluster)
     run("install", "nodewright", str(former_chart(tmp_path)), "--create-namespace")
     installed = ours(empty_cluster)

@@ -1,4 +1,6 @@
-"""Many objects through the API server at once: what it refuses and what it lets in, held against `lint` and the engine (ADM-26)."""
+"""Many objects through the API server at once: what it refuses and what it lets in, held against `lint` and the engine
+(ADM-26).
+"""
 
 import json
 import re

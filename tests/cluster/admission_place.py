@@ -42,7 +42,9 @@ class Place:
         assert self.processes.stop(name, within=120) == 0
 
     def install_webhooks(self, *, annotations: Mapping[str, str] | None = None, bundle: str = "") -> None:
-        """Those of `deploy`, but their Service is this machine; with a CA bundle, it is written as an injector would."""
+        """Those of `deploy`, but their Service is this machine; with a CA bundle, it is written as
+        an injector would.
+        """
         service = {
             "apiVersion": "v1",
             "kind": "Service",

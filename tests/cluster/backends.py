@@ -1,7 +1,7 @@
 """The clusters on which one and the same suite runs, and what each can do.
 
-``--backend`` (or ``NODEWRIGHT_TEST_BACKEND``) chooses; the default is both. A test that needs more than every backend has says so with
-``@pytest.mark.needs(...)`` and is skipped, by that name, where it is missing.
+``--backend`` (or ``NODEWRIGHT_TEST_BACKEND``) chooses; the default is both. A test that needs more than every backend
+has says so with ``@pytest.mark.needs(...)`` and is skipped, by that name, where it is missing.
 """
 
 import os

@@ -17,7 +17,9 @@ from tests.cluster.harness import Stage, open_stage
 from tests.cluster.scenario import Play
 
 EMBEDDED_SPEED: Final = 10.0
-"""Divides what the embedded controllers wait only to let time pass; the control plane's controllers wait as long as anywhere."""
+"""Divides what the embedded controllers wait only to let time pass; the control plane's controllers wait as long as
+anywhere.
+"""
 
 _HERE: Final = Path(__file__).parent
 
@@ -55,7 +57,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """The process that schedules the tests reads this file only if the command line names the folder or a file in it."""
+    """The process that schedules the tests reads this file only if the command line names the
+    folder or a file in it.
+    """
     if hasattr(item.config, "workerinput") and "in_groups" not in item.config.workerinput:
         pytest.fail("tests/cluster runs in groups: with -n, name it on the command line", pytrace=False)
 
@@ -108,7 +112,9 @@ def admin_kubeconfig(cluster: Cluster) -> Path:
 
 @pytest.fixture(scope="session")
 def control_plane(control_plane_programs: Programs) -> Iterator[ControlPlane]:
-    """The run's control plane, with an audit log and without the controller-manager's client limit of three Jobs a second."""
+    """The run's control plane, with an audit log and without the controller-manager's client limit of three Jobs a
+    second.
+    """
     with ControlPlane(
         programs=control_plane_programs, audit=True, kcm_qps=200, kcm_burst=400, concurrent_job_syncs=10
     ) as running:
@@ -125,7 +131,9 @@ def stage(cluster: Cluster, operator_kubeconfig: Path) -> Iterator[Stage]:
 
 @pytest.fixture(autouse=True)
 def _scenarios_begun(request: pytest.FixtureRequest) -> None:
-    """The first scenario starts all that this process will run on its backend: under pytest-xdist, those of its group."""
+    """The first scenario starts all that this process will run on its backend: under pytest-xdist,
+    those of its group.
+    """
     this = request.node
     if (play := _play_of(this)) is None or (stage := request.getfixturevalue("stage")).has_begun(play):
         return

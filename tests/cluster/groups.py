@@ -1,7 +1,8 @@
-"""How pytest-xdist distributes the suite: in groups of whole files, each of which one worker runs in a row on its own cluster.
+"""How pytest-xdist distributes the suite: in groups of whole files, each of which one worker runs in a row on its own
+cluster.
 
-Scenarios that share the operator mostly wait, so their files form one group and run concurrently. Any other file is a group by itself.
-`--dist loadgroup` cannot do this: pytest-xdist 3.8 ignores its marks under pytest 9.2.
+Scenarios that share the operator mostly wait, so their files form one group and run concurrently. Any other file is a
+group by itself. `--dist loadgroup` cannot do this: pytest-xdist 3.8 ignores its marks under pytest 9.2.
 """
 
 from functools import cache

@@ -1,10 +1,11 @@
-"""The stage on which the tests of behaviour play: one cluster, simulated kubelets in-process, one operator as a subprocess.
+"""The stage on which the tests of behaviour play: one cluster, simulated kubelets in-process, one operator as a
+subprocess.
 
-Each scenario (see ``scenario.py``) uses nodes and names of its own, so that many play at the same time on the same operator; those
-that need it for themselves play last, one after another. The operator runs as in production, ``nodewright operator --kubeconfig FILE``
-with leader election, under the token of its own service account. Of the cluster only ``Cluster`` is asked (kubectl as administrator,
-a kubeconfig for it), so any backend that gives these can take the control plane's place; scenarios that need more (the audit log)
-are skipped there.
+Each scenario (see ``scenario.py``) uses nodes and names of its own, so that many play at the same time on the same
+operator; those that need it for themselves play last, one after another. The operator runs as in production,
+``nodewright operator --kubeconfig FILE`` with leader election, under the token of its own service account. Of the
+cluster only ``Cluster`` is asked (kubectl as administrator, a kubeconfig for it), so any backend that gives these can
+take the control plane's place; scenarios that need more (the audit log) are skipped there.
 """
 
 import asyncio
@@ -52,7 +53,10 @@ def free_port() -> int:
 
 
 class Stage:
-    """Cluster, kubelets, observer and operator. Made and closed by the fixture; scenarios run on its own thread's loop."""
+    """Cluster, kubelets, observer and operator.
+
+    Made and closed by the fixture; scenarios run on its own thread's loop.
+    """
 
     def __init__(self, cluster: Cluster, operator_kubeconfig: Path, processes: Processes) -> None:
         self.cluster = cluster
@@ -63,7 +67,8 @@ class Stage:
         self._outcomes: dict[str, concurrent.futures.Future[None]] = {}
         self._rules: list[Rule] = []
         self._loop = asyncio.new_event_loop()
-        # Scenarios run kubectl in threads, and some of it waits: asyncio's own pool is smaller than `AT_ONCE` on two cores.
+        # Scenarios run kubectl in threads, and some of it waits: asyncio's own pool is smaller than `AT_ONCE` on two
+        # cores.
         self._loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(2 * AT_ONCE))
         self._thread = threading.Thread(target=self._loop.run_forever, name="stage", daemon=True)
         self._serving: list[asyncio.Task[Any]] = []
@@ -166,7 +171,9 @@ class Stage:
     # --- kubelets ------------------------------------------------------------------------------------------------
 
     def add_rules(self, *texts: str) -> None:
-        """Behaviour of the kubelets, first match wins, newest first; without ``times``, whose count each change begins anew."""
+        """Behaviour of the kubelets, first match wins, newest first; without ``times``, whose count each change begins
+        anew.
+        """
         self._rules = [*(parse_rule(text) for text in texts), *self._rules]
         self.kubelets.set_rules(self._rules)
 
@@ -206,7 +213,10 @@ class Stage:
             self.processes.kill(name)
 
     async def hurry_takeover(self) -> None:
-        """After a kill: take its lease away where time is saved so, on the embedded backend. Elsewhere the next one waits it out."""
+        """After a kill: take its lease away where time is saved so, on the embedded backend.
+
+        Elsewhere the next one waits it out.
+        """
         if isinstance(self.cluster, EmbeddedProcess):
             await self.client.delete(LEASE, "nodewright-operator", namespace=NAMESPACE)
 

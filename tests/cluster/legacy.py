@@ -1,4 +1,5 @@
-"""What an older operator left, for the scenarios of the migration: its CRDs, objects, keys on nodes, ConfigMaps and pods.
+"""What an older operator left, for the scenarios of the migration: its CRDs, objects, keys on nodes, ConfigMaps and
+pods.
 
 The facts are those of `docs/spec/migration.md`: the same fields and keys under the old prefix.
 """
@@ -73,7 +74,9 @@ class Legacy:
     async def skyhook(
         self, name: str, packages: Mapping[str, Any], *, status: str = "", finalizer: bool = True, **fields: Any
     ) -> None:
-        """A Skyhook on the scenario's nodes, with the old operator's finalizer and status; its mirror belongs to the scenario."""
+        """A Skyhook on the scenario's nodes, with the old operator's finalizer and status; its mirror belongs to the
+        scenario.
+        """
         annotations = fields.pop("annotations", {})
         metadata: dict[str, Any] = {"name": name, "annotations": annotations}
         if finalizer:
@@ -95,7 +98,10 @@ class Legacy:
         await self.s.until(lambda: self.s.cr_or_none(name) is not None, f"{name} is mirrored")
 
     async def holds(self, name: str, *, cr: str | None = None) -> dict[str, Any]:
-        """Wait until `LegacyHold` names this Skyhook, and give the condition. While new kinds are being read it is true without a name."""
+        """Wait until `LegacyHold` names this Skyhook, and give the condition.
+
+        While new kinds are being read it is true without a name.
+        """
 
         def condition() -> dict[str, Any]:
             return self.s.cr(cr).condition("LegacyHold") or {}
@@ -125,7 +131,10 @@ class Legacy:
         await self.s.client.delete(resource, name)
 
     async def node(self, node: str, cr: str, state: str, *, status: str = "complete", **more: str) -> None:
-        """The old operator's keys on a node: annotations, label and both conditions. `more` are further annotations by name part."""
+        """The old operator's keys on a node: annotations, label and both conditions.
+
+        `more` are further annotations by name part.
+        """
         names = {f"nodeState_{cr}": state, f"status_{cr}": status, f"version_{cr}": "v0.9.1", **more}
         annotations = {f"{OLD}/{name}": value for name, value in names.items()}
         body = {"metadata": {"annotations": annotations, "labels": {f"{OLD}/status_{cr}": status}}}
@@ -164,7 +173,9 @@ class Legacy:
         await self.s.client.create(POD, body, namespace=namespace)
 
     def keys(self, node: str, prefix: str, cr: str) -> dict[str, str]:
-        """Annotations, label and conditions of a CR on a node under a prefix, by their name parts; the values as they stand."""
+        """Annotations, label and conditions of a CR on a node under a prefix, by their name parts; the values as they
+        stand.
+        """
         found = self.s.node(node)
         annotations = {
             key.removeprefix(f"{prefix}/"): value

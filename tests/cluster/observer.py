@@ -1,7 +1,9 @@
-"""A live picture of the cluster for tests of behaviour: what a person sees with ``kubectl get --watch``, without asking again and again.
+"""A live picture of the cluster for tests of behaviour: what a person sees with ``kubectl get --watch``, without asking
+again and again.
 
-Relies on the runtime's informers, over an administrator's credentials; the operator under test has its own. Scenarios read the
-picture, wait until something is true in it, and have every change recorded in the order the API server made it.
+Relies on the runtime's informers, over an administrator's credentials; the operator under test has its own. Scenarios
+read the picture, wait until something is true in it, and have every change recorded in the order the API server made
+it.
 """
 
 import asyncio
@@ -167,7 +169,8 @@ class Observer:
             self._store(resource.plural).observe(answer)
 
     async def catch_up(self, resource: Resource, index: str, value: str, *labels: str) -> None:
-        """Wait until the watch has shown what the API server has of the objects that the index has under that value of one of the labels.
+        """Wait until the watch has shown what the API server has of the objects that the index has under that value of
+        one of the labels.
 
         Each kind has a watch of its own, and one may be behind another: what an operator wrote last may be seen first.
         """
@@ -217,7 +220,8 @@ class Observer:
 class Recorder:
     """Records each change of one store from now on, as ``look`` sees it: values that are None are left out.
 
-    The order within one resource is the API server's, nothing is missed: an informer folds no events of a running watch.
+    The order within one resource is the API server's, nothing is missed: an informer folds no events of a running
+    watch.
     """
 
     def __init__(self, store: Store[Thing], look: Callable[[Change[Thing]], object]) -> None:

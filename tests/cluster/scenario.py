@@ -1,7 +1,8 @@
 """One scenario of the suite: its nodes, its NodeWrights, and the words to arrange, wait and look.
 
-``@scenario`` makes a test of an async function that takes a ``Scenario``. All scenarios of a run begin when the first is asked for,
-side by side; a test waits for its own, so that each claim is reported by itself and the suite takes as long as its slowest part.
+``@scenario`` makes a test of an async function that takes a ``Scenario``. All scenarios of a run begin when the first
+is asked for, side by side; a test waits for its own, so that each claim is reported by itself and the suite takes as
+long as its slowest part.
 """
 
 import asyncio
@@ -198,7 +199,9 @@ class Scenario:
         self.stage.drop_rules(cr or self.name)
 
     def go_on(self, cr: str | None = None) -> None:
-        """Containers behave from now on, and those that hang succeed: a stage lasts as long as a scenario needs it to, on any machine."""
+        """Containers behave from now on, and those that hang succeed: a stage lasts as long as a scenario needs it to,
+        on any machine.
+        """
         self.no_rules(cr)
         self.stage.kubelets.let_end(cr or self.name)
 
@@ -330,7 +333,9 @@ class Scenario:
     # --- end -----------------------------------------------------------------------------------------------------
 
     async def clean_up(self) -> None:
-        """Take the picture for a failure's message, then remove everything; a CR that does not go loses its finalizer."""
+        """Take the picture for a failure's message, then remove everything; a CR that does not go
+        loses its finalizer.
+        """
         self.picture = self._take_picture()
         left: list[str] = []
         for cr in self._crs:

@@ -139,7 +139,9 @@ def test_a_certificate_that_is_about_to_end_is_renewed_while_reviews_go_on(place
 
 
 def test_what_cert_manager_keeps_is_served_and_not_written_by_us(place: Place) -> None:
-    """ADM-25: the Secret and the injected bundle are another's; renewed by that one, they are served without a restart."""
+    """ADM-25: the Secret and the injected bundle are another's; renewed by that one, they are
+    served without a restart.
+    """
     authority = Authority.new("theirs")
     first, second = authority.issue(NAMES), authority.issue(NAMES)
     ca = authority.pair.certificate

@@ -59,7 +59,9 @@ async def test_malformed_node_state_stops_its_own_node_only(s: Scenario) -> None
 
 @scenario()
 async def test_state_that_turns_malformed_while_a_job_runs_waits_with_its_outcome(s: Scenario) -> None:
-    """LIF-4, JOB-3: the Job is not marked and nothing is written over the annotation; repaired, the outcome is taken."""
+    """LIF-4, JOB-3: the Job is not marked and nothing is written over the annotation; repaired, the
+    outcome is taken.
+    """
     (node,) = await s.nodes(1)
     s.rules("stage=apply,container=~.*-apply:hang")
     await s.apply({"tuning": package()})

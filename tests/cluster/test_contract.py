@@ -1,4 +1,6 @@
-"""What other software reads, after one package went onto one node: names and contents to the letter (CON-5 to CON-25)."""
+"""What other software reads, after one package went onto one node: names and contents to the letter
+(CON-5 to CON-25).
+"""
 
 import asyncio
 import hashlib

@@ -1,4 +1,6 @@
-"""A real API server takes the CRDs, fills in the defaults, keeps what the user wrote and refuses what OpenAPI can (issue 3, item 5)."""
+"""A real API server takes the CRDs, fills in the defaults, keeps what the user wrote and refuses what OpenAPI can
+(issue 3, item 5).
+"""
 
 import copy
 import json
@@ -81,7 +83,9 @@ def test_what_is_not_written_has_the_defaults(admin: Kubectl, spec: dict[str, An
 
 
 def test_a_nodewright_that_no_pass_has_seen_is_not_taken_for_done(admin: Kubectl) -> None:
-    """ROL-24: by the kstatus convention an object without conditions is done unless it says that no generation was observed."""
+    """ROL-24: by the kstatus convention an object without conditions is done unless it says that no generation was
+    observed.
+    """
     assert tried(admin, "NodeWright", {})["status"] == {"observedGeneration": -1}
 
 
@@ -261,7 +265,10 @@ def test_the_short_names_and_columns_work(admin: Kubectl) -> None:
 
 
 def test_status_is_written_apart_from_the_spec_and_its_maps_are_single_fields(admin: Kubectl) -> None:
-    """CON-1, CON-6: managedFields name nodeStatus once, not every node. The answer is looked at, since the operator writes too."""
+    """CON-1, CON-6: managedFields name nodeStatus once, not every node.
+
+    The answer is looked at, since the operator writes too.
+    """
     name = "status"
     admin("create", "-f", "-", stdin=json.dumps(_minimal(name)))
     try:

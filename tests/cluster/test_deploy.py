@@ -54,7 +54,9 @@ def test_the_operators_container_has_no_root_and_a_read_only_file_system(operato
 
 @pytest.mark.needs("schemas of built-in kinds")
 def test_no_service_of_the_namespace_sets_a_variable_of_the_operator(operator_pod: dict[str, Any]) -> None:
-    """CON-26: for a Service called `metrics` the kubelet sets `METRICS_PORT=tcp://10.0.0.1:80`, which stops the start."""
+    """CON-26: for a Service called `metrics` the kubelet sets `METRICS_PORT=tcp://10.0.0.1:80`,
+    which stops the start.
+    """
     assert operator_pod["enableServiceLinks"] is False
 
 
@@ -88,7 +90,8 @@ def test_the_operators_account_may_do_what_it_does_and_no_more(cluster: Cluster)
         assert may(verb, resource, "nodewright"), f"{verb} {resource}"
     for namespace in ("nodewright", "kube-system"):
         for verb, resource in (
-            ("create", "pods"), ("create", "pods/exec"), ("get", "secrets"), ("create", "serviceaccounts/token"), ("delete", "nodes"),
+            ("create", "pods"), ("create", "pods/exec"), ("get", "secrets"), ("create", "serviceaccounts/token"),
+            ("delete", "nodes"),
             ("create", "rolebindings.rbac.authorization.k8s.io"), ("delete", "nodewrights.nodewright.nvidia.com"),
         ):  # fmt: skip
             assert not may(verb, resource, namespace), f"{verb} {resource} in {namespace}"

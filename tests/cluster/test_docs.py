@@ -29,7 +29,9 @@ BY_HAND: Final = ("kubectl edit ",)
 @pytest.mark.needs("kubectl")
 @scenario(within=240, exclusive=True)
 async def test_the_commands_of_the_page_on_rollouts_work_as_written(s: Scenario) -> None:
-    """The last two lines end the NodeWright; `patch` goes first, since the finalizer comes back while the operator is there."""
+    """The last two lines end the NodeWright; `patch` goes first, since the finalizer comes back while the operator is
+    there.
+    """
     (node,) = await s.nodes(1)
     await s.apply({"tuning": package("1.2.3")})
     await s.until_status("complete")
@@ -70,8 +72,8 @@ async def run(s: Scenario, line: str, *, node: str, job: str) -> None:
     try:
         said = await asyncio.to_thread(s.stage.cluster.kubectl, *words)
     except ControlPlaneError as error:
-        # A simulated node has no logs, and the embedded API server does not serve any; that kubectl came to ask for them shows that
-        # pod and container were right.
+        # A simulated node has no logs, and the embedded API server does not serve any; that kubectl came to ask for
+        # them shows that pod and container were right.
         if not (line.startswith("kubectl logs") and re.search(NO_LOGS, str(error))):
             raise
         return

@@ -77,7 +77,9 @@ def _is_at_work(pod: Thing) -> bool:
 
 @scenario(within=120)
 async def test_jobs_deleted_in_the_background_run_again_but_never_beside_their_old_pod(s: Scenario) -> None:
-    """JOB-9a, B128: some as soon as they are there, some while their pod is at work; none waits for the Job controller to give up."""
+    """JOB-9a, B128: some as soon as they are there, some while their pod is at work; none waits for the Job controller
+    to give up.
+    """
     nodes = await s.nodes(6)
     s.rules("stage=apply,container=~.*-apply:hang")
     both: set[str] = set()
@@ -176,8 +178,8 @@ async def test_a_pod_that_waits_for_a_missing_object_is_told_and_goes_on_when_it
 
 @scenario(within=150)
 async def test_a_job_that_cannot_make_its_pod_is_told_and_goes_on_when_it_can(s: Scenario) -> None:
-    """JOB-15a, B112: a quota of no pods. It is one of pods without a deadline and without resources, so that it meets this scenario
-    only: interrupts have no deadline of the pod either.
+    """JOB-15a, B112: a quota of no pods. It is one of pods without a deadline and without resources, so that it meets
+    this scenario only: interrupts have no deadline of the pod either.
     """
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": s.name}}
     await s.client.create(

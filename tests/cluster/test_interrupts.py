@@ -1,4 +1,6 @@
-"""Nodes taken out of service and brought back: cordon, protected pods, drain, interrupts, config changes, uninstall (INT, CHG)."""
+"""Nodes taken out of service and brought back: cordon, protected pods, drain, interrupts, config changes, uninstall
+(INT, CHG).
+"""
 
 import asyncio
 import json
@@ -32,7 +34,9 @@ async def pod_is_there(s: Scenario, name: str) -> bool:
 
 
 async def budget_counts(s: Scenario, name: str) -> None:
-    """Wait until the budget counts its pod as healthy: one that is still pending may be evicted whatever a budget says."""
+    """Wait until the budget counts its pod as healthy: one that is still pending may be evicted
+    whatever a budget says.
+    """
     deadline = Deadline(30)
     while deadline.left() > 0:
         read = json.loads(await s.client.get(POD_DISRUPTION_BUDGET, name, namespace=WORKLOADS))

@@ -1,4 +1,6 @@
-"""`kubectl nodewright …` as a person types it: the real kubectl, a user's rights, the operator at work (CLI-4 to CLI-12)."""
+"""`kubectl nodewright …` as a person types it: the real kubectl, a user's rights, the operator at work (CLI-4 to
+CLI-12).
+"""
 
 import asyncio
 import json

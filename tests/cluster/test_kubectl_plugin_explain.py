@@ -1,4 +1,6 @@
-"""`explain` of what only the operator ends, held for as long as it takes to ask: its writes are refused, or a Job stays (CLI-10)."""
+"""`explain` of what only the operator ends, held for as long as it takes to ask: its writes are refused, or a Job stays
+(CLI-10).
+"""
 
 import asyncio
 import json
@@ -115,7 +117,9 @@ async def test_a_cordon_that_is_refused_is_a_write_that_failed(s: Scenario) -> N
 
 @scenario(within=300)
 async def test_a_changed_configuration_waits_for_the_job_of_another_node(s: Scenario) -> None:
-    """CHG-1, CHG-2: one node failed at config, which lets the change land; the Job of the other one stays for a finalizer"""
+    """CHG-1, CHG-2: one node failed at config, which lets the change land; the Job of the other one stays for a
+    finalizer
+    """
     who = await person(s, "nodewright-view")
     failed, stuck = await s.nodes(2)
     s.rules(f"node={failed},stage=config:fail=1", f"node={stuck},stage=config:hang")

@@ -1,5 +1,6 @@
-"""From the legacy group to this one without running anything twice (MIG-1 to MIG-7). All need the operator for themselves: a hold holds
-everybody."""
+"""From the legacy group to this one without running anything twice (MIG-1 to MIG-7). All need the operator for
+themselves: a hold holds everybody.
+"""
 
 import asyncio
 import contextlib
@@ -30,7 +31,9 @@ def ours(s: Scenario, node: str) -> dict[str, str]:
 
 @scenario(within=120, exclusive=True)
 async def test_a_finished_fleet_is_taken_over_and_runs_nothing(s: Scenario) -> None:
-    """MIG-1, MIG-4, CON-7a: mirrored, adopted, complete, and not one stage again; the old keys are whole, the legacy object unchanged."""
+    """MIG-1, MIG-4, CON-7a: mirrored, adopted, complete, and not one stage again; the old keys are whole, the legacy
+    object unchanged.
+    """
     nodes = await s.nodes(3)
     async with legacy_kinds(s) as legacy:
         for node in nodes:
@@ -53,7 +56,9 @@ async def test_a_finished_fleet_is_taken_over_and_runs_nothing(s: Scenario) -> N
 
 @scenario(within=150, exclusive=True)
 async def test_what_the_old_operator_did_while_it_was_put_back_does_not_run_again(s: Scenario) -> None:
-    """MIG-4, MIG-5: a node that joined meanwhile is taken over too, and so is one whose keys of this operator were removed by the guide."""
+    """MIG-4, MIG-5: a node that joined meanwhile is taken over too, and so is one whose keys of this operator were
+    removed by the guide.
+    """
     (first,) = await s.nodes(1)
     async with legacy_kinds(s) as legacy:
         await legacy.node(first, s.name, DONE)
@@ -275,7 +280,9 @@ NAMESPACES: Final = Resource("", "v1", "namespaces", "Namespace", namespaced=Fal
 @pytest.mark.needs("kubectl")
 @scenario(within=240, exclusive=True)
 async def test_the_commands_of_the_guide_work_as_written(s: Scenario) -> None:
-    """In the order of the page, on one Skyhook that holds for a while; `kubectl nodewright` runs as kubectl would run it."""
+    """In the order of the page, on one Skyhook that holds for a while; `kubectl nodewright` runs as kubectl would run
+    it.
+    """
     (node,) = await s.nodes(1)
     assert len(LINES) >= 12
     async with legacy_kinds(s) as legacy:
@@ -318,7 +325,9 @@ async def old_operator(s: Scenario) -> None:
 
 
 async def typed(s: Scenario, line: str) -> str:
-    """What a line says, typed in the checkout with this scenario's name; `migrate check` may find something (exit code 1)."""
+    """What a line says, typed in the checkout with this scenario's name; `migrate check` may find something (exit code
+    1).
+    """
     words = shlex.split(line.replace("demo", s.name))[1:]
     if words[0] != "nodewright":
         words = [str(CHECKOUT / word) if word in ("crds", "crds/legacy") else word for word in words]

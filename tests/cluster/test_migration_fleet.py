@@ -1,5 +1,7 @@
-"""A fleet of 50 nodes in every state that an older operator leaves behind (MIG-4, MIG-6): what was complete runs on no node again, and
-what was in the middle goes on from there. It needs the operator for itself: a hold would hold everybody."""
+"""A fleet of 50 nodes in every state that an older operator leaves behind (MIG-4, MIG-6): what was complete runs on no
+node again, and what was in the middle goes on from there. It needs the operator for itself: a hold would hold
+everybody.
+"""
 
 import asyncio
 import json
@@ -14,7 +16,9 @@ INSTALL: Final = ("apply", "config", "interrupt", "post-interrupt")
 
 
 class Left(NamedTuple):
-    """What a node was left with, its old Status, the stages that run there afterwards in order, and how many such nodes there are."""
+    """What a node was left with, its old Status, the stages that run there afterwards in order, and how many such nodes
+    there are.
+    """
 
     entries: tuple[dict[str, Any], ...]
     status: str
@@ -23,7 +27,9 @@ class Left(NamedTuple):
 
 
 def tuning(stage: str, state: str, version: str = "2.0.0", *, flag: bool = True) -> tuple[dict[str, Any], ...]:
-    """The package that the spec has at 2.0.0, with the flag of a pending interrupt while it is; operators of long ago had none."""
+    """The package that the spec has at 2.0.0, with the flag of a pending interrupt while it is; operators of long ago
+    had none.
+    """
     pending = (
         {"interruptPending": True}
         if flag and stage not in INSTALL[3:] and (stage, state) != ("interrupt", "complete")
@@ -109,7 +115,9 @@ def ran(s: Scenario, node: str, cr: str | None = None) -> list[str]:
 
 @scenario(within=300, exclusive=True)
 async def test_fifty_nodes_in_every_state_go_on_from_where_they_were(s: Scenario) -> None:
-    """MIG-4, MIG-6, LIF-4, CHG-6, CHG-7: each node runs exactly what was not complete there, once; the old keys stay whole (MIG-5)."""
+    """MIG-4, MIG-6, LIF-4, CHG-6, CHG-7: each node runs exactly what was not complete there, once; the old keys stay
+    whole (MIG-5).
+    """
     async with legacy_kinds(s) as legacy:
         found = await leave(s, legacy)
         assert sum(map(len, found.values())) == 50
@@ -137,7 +145,9 @@ async def test_fifty_nodes_in_every_state_go_on_from_where_they_were(s: Scenario
 
 @scenario(within=120, exclusive=True)
 async def test_a_skyhook_that_rests_is_taken_over_and_rests_on(s: Scenario) -> None:
-    """MIG-1, MIG-3, MIG-4: paused and disabled ones, and one without any status; state is kept, and work goes on when it may."""
+    """MIG-1, MIG-3, MIG-4: paused and disabled ones, and one without any status; state is kept, and work goes on when
+    it may.
+    """
     orders = {"paused": "pause", "disabled": "disable", "": ""}
     nodes = {status: (await s.nodes(1, group=order or "none"))[0] for status, order in orders.items()}
     names = {status: f"{s.name}-{order or 'none'}" for status, order in orders.items()}

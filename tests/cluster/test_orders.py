@@ -1,4 +1,6 @@
-"""What people order: pause, disable, ignore, taints, labels, nodes that come and go (ROL-1 to ROL-4, ROL-18, ROL-19, JOB-11, JOB-16)."""
+"""What people order: pause, disable, ignore, taints, labels, nodes that come and go (ROL-1 to ROL-4, ROL-18, ROL-19,
+JOB-11, JOB-16).
+"""
 
 from tests.cluster.observer import KEY, NODE
 from tests.cluster.scenario import Scenario, package, scenario

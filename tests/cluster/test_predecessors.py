@@ -1,4 +1,7 @@
-"""The order between NodeWrights on a node (ROL-17, ROL-18). Priorities are high, so that nothing here holds other scenarios."""
+"""The order between NodeWrights on a node (ROL-17, ROL-18).
+
+Priorities are high, so that nothing here holds other scenarios.
+"""
 
 from tests.cluster.observer import KEY
 from tests.cluster.scenario import Scenario, package, scenario
@@ -138,7 +141,9 @@ async def test_deleting_the_predecessor_opens_the_way(s: Scenario) -> None:
 
 @scenario(within=120)
 async def test_a_suspended_interrupt_holds_nobody_and_goes_on_when_the_node_is_free(s: Scenario) -> None:
-    """INT-11, ROL-18, LIF-3: paused during its interrupt, then disabled; it is told when the other's stage has ended."""
+    """INT-11, ROL-18, LIF-3: paused during its interrupt, then disabled; it is told when the
+    other's stage has ended.
+    """
     await s.nodes(1)
     first, second = pair(s)
     s.rules("stage=interrupt,attempt=1,container=interrupt:hang", cr=first)

@@ -1,6 +1,8 @@
-"""The operator as a process: settings, exit codes, probes, metrics, leadership, restarts, and silence when idle (CON-26, OBS-1 to OBS-3).
+"""The operator as a process: settings, exit codes, probes, metrics, leadership, restarts, and silence when idle
+(CON-26, OBS-1 to OBS-3).
 
-The exclusive scenarios play when all others have ended, one after another, since they stop the operator or need it to be idle.
+The exclusive scenarios play when all others have ended, one after another, since they stop the operator or need it to
+be idle.
 """
 
 import asyncio
@@ -244,8 +246,8 @@ async def test_sigterm_ends_the_leader_with_code_0_and_frees_the_lease(s: Scenar
 async def test_an_idle_operator_is_silent(s: Scenario) -> None:
     """Invariant 3, OBS-5: 20 s of heartbeats, and no request of the operator but for its lease and its watches.
 
-    Before that the series of events get their last counts, each a minute after the one before at the latest; all else is silent from
-    the start.
+    Before that the series of events get their last counts, each a minute after the one before at the latest; all else
+    is silent from the start.
     """
     audit = s.stage.audit_log
     assert audit is not None

@@ -1,4 +1,6 @@
-"""A real Prometheus scrapes the operator, and every query of the dashboard and of the alert rules gets an answer (OBS-7)."""
+"""A real Prometheus scrapes the operator, and every query of the dashboard and of the alert rules gets an answer
+(OBS-7).
+"""
 
 import asyncio
 from typing import Final

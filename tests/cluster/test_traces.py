@@ -1,4 +1,6 @@
-"""A rollout is seen by a collector: passes, their plans and writes, and what stage pods are given to go on with (OBS-4)."""
+"""A rollout is seen by a collector: passes, their plans and writes, and what stage pods are given to go on with
+(OBS-4).
+"""
 
 import asyncio
 import json
@@ -17,7 +19,9 @@ JOBS: Final = f"POST /apis/batch/v1{NAMESPACES}/jobs"
 
 @scenario(within=150, exclusive=True)
 async def test_a_rollout_is_seen_by_a_collector(s: Scenario) -> None:
-    """OBS-4: by the standard variables alone; a pass is a root span, its plan and every write are children, its Jobs carry its trace."""
+    """OBS-4: by the standard variables alone; a pass is a root span, its plan and every write are children, its Jobs
+    carry its trace.
+    """
     with receiver() as received:
         await asyncio.to_thread(s.stage.stop_operator)
         settings = {

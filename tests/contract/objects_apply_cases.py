@@ -114,7 +114,8 @@ APPLIES: Final = (
                 {"replicas": 2, "mode": "b", "parts": [{"id": "a", "size": 2}]},
                 refused=(
                     409,
-                    'Apply failed with 3 conflicts: conflicts with "one":\n- .spec.replicas\n- .spec.parts[id="a"].size\n'
+                    'Apply failed with 3 conflicts: conflicts with "one":\n- .spec.replicas\n- '
+                    '.spec.parts[id="a"].size\n'
                     'conflicts with "two" using contract.example.com/v1:\n- .spec.mode',
                 ),
             ),
@@ -403,7 +404,8 @@ APPLIES: Final = (
                 {"parts": [{"size": 1}]},
                 refused=(
                     500,
-                    "failed to create typed patch object (/NAME; contract.example.com/v1, Kind=Widget): .spec.parts: element 0: "
+                    "failed to create typed patch object (/NAME; contract.example.com/v1, Kind=Widget): "
+                    ".spec.parts: element 0: "
                     'associative list with keys has an element that omits all key fields ["id"] '
                     "(and doesn't have default values for any key fields)",
                 ),

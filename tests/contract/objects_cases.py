@@ -1,8 +1,9 @@
 """What Kubernetes does with patches, applies, schemas, selectors and tables, as data.
 
-Each case says what a client sends and what comes of it, so that it can be run on the pure functions, on the embedded API server and
-on a real one; where they differ, the embedded one is wrong. The real answers were taken from Kubernetes 1.36. Objects are given without
-`apiVersion`, `kind` and name, which the runner adds. `WIDGETS` is the CRD of the custom kind that most cases use.
+Each case says what a client sends and what comes of it, so that it can be run on the pure functions, on the embedded
+API server and on a real one; where they differ, the embedded one is wrong. The real answers were taken from Kubernetes
+1.36. Objects are given without `apiVersion`, `kind` and name, which the runner adds. `WIDGETS` is the CRD of the custom
+kind that most cases use.
 """
 
 from collections.abc import Mapping

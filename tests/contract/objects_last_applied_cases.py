@@ -1,4 +1,6 @@
-"""Cases of server-side apply by `kubectl` to what was applied on the client's side before; see `objects_apply_cases.py`."""
+"""Cases of server-side apply by `kubectl` to what was applied on the client's side before; see
+`objects_apply_cases.py`.
+"""
 
 import json
 from collections.abc import Mapping

@@ -40,7 +40,9 @@ def complete(kind: str, fields: Mapping[str, Any], name: str) -> dict[str, Any]:
 
 
 def value_at(obj: Any, path: str) -> Any:
-    """By dotted path: indexes count in lists, `*name` gathers that key of all elements; ABSENT for what is not there."""
+    """By dotted path: indexes count in lists, `*name` gathers that key of all elements; ABSENT for
+    what is not there.
+    """
     for name in path.split("."):
         if name.startswith("*") and isinstance(obj, list):
             return [item.get(name[1:]) for item in obj]

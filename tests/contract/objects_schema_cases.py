@@ -186,7 +186,8 @@ SCHEMAS: Final = (
         (
             "<nil>",
             INVALID,
-            'Invalid value: "": "spec.budget" must validate one and only one schema (oneOf). Found 2 valid alternatives',
+            'Invalid value: "": "spec.budget" must validate one and only one schema (oneOf). '
+            "Found 2 valid alternatives",
         ),
     ),
     _wrong(
@@ -244,10 +245,12 @@ def _fields(text: str, names: str = "", refused: str = "", kind: str = "configma
 
 _LETTERS = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character "
-    "(e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
+    "(e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is "
+    "'([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
 )
 _VALUE = (
-    "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an "
+    "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and "
+    "must start and end with an "
     "alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is "
     "'(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')"
 )

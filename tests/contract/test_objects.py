@@ -1,4 +1,5 @@
-"""The cases of patches, applies, schemas, selectors and tables on the servers: the embedded one, and a real one (marker `control_plane`).
+"""The cases of patches, applies, schemas, selectors and tables on the servers: the embedded one, and a real one (marker
+`control_plane`).
 
 The pure functions run the same cases in `tests/unit/runtime_testing/objects/`.
 """

@@ -1,6 +1,7 @@
 """A headless Chromium that a test operates as a person would: keys, mouse, and what the page shows then.
 
-Speaks the DevTools protocol over a pipe of two file descriptors, so that no port is opened. Relied on by `test_report_operated.py`.
+Speaks the DevTools protocol over a pipe of two file descriptors, so that no port is opened. Relied on by
+`test_report_operated.py`.
 """
 
 import base64
@@ -29,7 +30,9 @@ _KEYS = {
 
 
 class Browser:
-    """A context manager with one page; `errors` are the exceptions that its script raised, `requests` what it asked for."""
+    """A context manager with one page; `errors` are the exceptions that its script raised, `requests` what it asked
+    for.
+    """
 
     def __init__(self, program: str, arguments: Sequence[str], profile: Path) -> None:
         self.errors: list[str] = []
@@ -40,7 +43,8 @@ class Browser:
         # The protocol's pipe is the descriptors 3 and 4; a shell puts them there in the child alone.
         script = f'exec "$@" 3<&{to_browser} 4>&{from_browser}'
         command = [
-            "bash", "-c", script, "bash", program, *arguments, "--remote-debugging-pipe", f"--user-data-dir={profile}", "about:blank",
+            "bash", "-c", script, "bash", program, *arguments, "--remote-debugging-pipe", f"--user-data-dir={profile}",
+            "about:blank",
         ]  # fmt: skip
         self._process = subprocess.Popen(
             command, pass_fds=(to_browser, from_browser), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL

@@ -1,4 +1,6 @@
-"""The report in a real browser: it draws itself, without a request to anywhere and without an error, at 20 and at 1,000 nodes (CLI-13)."""
+"""The report in a real browser: it draws itself, without a request to anywhere and without an error, at 20 and at 1,000
+nodes (CLI-13).
+"""
 
 import functools
 import http.server

@@ -1,4 +1,6 @@
-"""`watch --web`'s page in a real browser: it follows the rollout, keeps what is looked at, and says when the command ended (CLI-12)."""
+"""`watch --web`'s page in a real browser: it follows the rollout, keeps what is looked at, and says when the command
+ended (CLI-12).
+"""
 
 import asyncio
 import json

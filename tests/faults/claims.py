@@ -1,7 +1,8 @@
 """What has to be true at every recorded moment, as claims over a replayed journal.
 
-Each claim sees every write in order and notes what contradicts it. They are exact: where a rule allows a hand-over (a `FailureTarget`
-frees a slot before the Job reads Failed, an edited budget) the rule is named, and nothing else is forgiven.
+Each claim sees every write in order and notes what contradicts it. They are exact: where a rule allows a hand-over (a
+`FailureTarget` frees a slot before the Job reads Failed, an edited budget) the rule is named, and nothing else is
+forgiven.
 """
 
 from collections import deque
@@ -67,8 +68,9 @@ class BudgetHolds:
 
     Not counted are ignored nodes, and failed ones that are schedulable and Ready.
 
-    Under way is a node with an unfinished Job or an own cordon, and also one whose pick is open: between two stages it keeps its slot
-    without a Job. Nodes taken in under a larger budget may finish (so the count is checked whenever it grows).
+    Under way is a node with an unfinished Job or an own cordon, and also one whose pick is open: between two stages it
+    keeps its slot without a Job. Nodes taken in under a larger budget may finish (so the count is checked whenever it
+    grows).
     """
 
     def __init__(self, cr: str) -> None:
@@ -156,10 +158,11 @@ class BudgetHolds:
 
 
 class StateGoesForward:
-    """Invariant 2, LIF-5, LIF-12a: a recorded completion never goes back and an entry never leaves, except by an explicit signal.
+    """Invariant 2, LIF-5, LIF-12a: a recorded completion never goes back and an entry never leaves, except by an
+    explicit signal.
 
-    And it is true: complete is written only once a Job of that very run is Complete. A reboot that missed its deadline counts
-    as Complete once its node is Ready under another boot ID (SAF-5).
+    And it is true: complete is written only once a Job of that very run is Complete. A reboot that missed its deadline
+    counts as Complete once its node is Ready under another boot ID (SAF-5).
     """
 
     def __init__(self, cr: str, signals: Signals) -> None:
@@ -233,7 +236,8 @@ class StateGoesForward:
             was -= 1  # SAF-6: here `apply` comes before `upgrade`
         if now > was:
             done = old["state"] == "complete" or old.get("run") in self._completed
-            # What failed without proof or has no Job is not under way (CHG-7), and in deletion it does not start any more (CHG-11).
+            # What failed without proof or has no Job is not under way (CHG-7), and in deletion it does not start any
+            # more (CHG-11).
             run = old.get("run", "")
             rests = run in self._failed or run in self._jobless or run not in self._jobs_of_run
             done = done or (now == ORDER["uninstall"] and rests)
@@ -276,7 +280,9 @@ def short(entry: Entry | None) -> str:
 
 
 class JobsFollowState:
-    """LIF-12, JOB-3, LIF-7: the entry with its run comes before the Job, the mark after the outcome, dependencies first."""
+    """LIF-12, JOB-3, LIF-7: the entry with its run comes before the Job, the mark after the outcome, dependencies
+    first.
+    """
 
     def __init__(self, cr: str) -> None:
         self.broken: list[str] = []
@@ -377,7 +383,10 @@ class OrdersAreUnique:
 
 
 class ForeignDataSurvives:
-    """Invariant 4, CON-11: what others wrote on nodes stays. `planted` are annotations on every node; `counter` only rises."""
+    """Invariant 4, CON-11: what others wrote on nodes stays.
+
+    `planted` are annotations on every node; `counter` only rises.
+    """
 
     def __init__(self, planted: dict[str, str], counter: str) -> None:
         self.broken: list[str] = []
@@ -406,7 +415,9 @@ class ForeignDataSurvives:
 
 
 class StatusIsTrue:
-    """B10, LIF-1: the CR reads complete only while every node that has been there for a moment is; batches and rollouts never go back."""
+    """B10, LIF-1: the CR reads complete only while every node that has been there for a moment is; batches and rollouts
+    never go back.
+    """
 
     def __init__(self, cr: str) -> None:
         self.broken: list[str] = []

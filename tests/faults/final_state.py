@@ -14,7 +14,8 @@ Expectation = Callable[[str], set[str]]
 def check_end(cluster: ClusterState, cr: str, failing: Expectation) -> None:
     """None lost, none forgotten (ROL-20): every selected node has its outcome, and carries Status, label and condition.
 
-    A package fails where `failing` says so; what depends on it, directly or not, never starts there; everything else is complete.
+    A package fails where `failing` says so; what depends on it, directly or not, never starts there; everything else is
+    complete.
     """
     found = cluster.crs[cr]
     packages, wrong = spec(found)["packages"], []

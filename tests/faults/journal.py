@@ -1,8 +1,9 @@
 """Every change of the cluster in the order in which it happened, read from etcd below the API server.
 
-Revisions of etcd are one order for all kinds, and its watch goes on while the API server is down, so a claim about "every moment" can be
-held against every moment: no gap, no guess which of two writes came first. The control plane has to store JSON
-(``--storage-media-type=application/json``). Nothing of the product is asked; the fault tests replay a journal through their claims.
+Revisions of etcd are one order for all kinds, and its watch goes on while the API server is down, so a claim about
+"every moment" can be held against every moment: no gap, no guess which of two writes came first. The control plane has
+to store JSON (``--storage-media-type=application/json``). Nothing of the product is asked; the fault tests replay a
+journal through their claims.
 """
 
 import asyncio
@@ -41,7 +42,10 @@ KINDS: Final[dict[str, tuple[str, type[msgspec.Struct]]]] = {
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """One write: `old` is what it replaced, `new` what it left (None: deleted). `time` is when we heard of it, Unix seconds."""
+    """One write: `old` is what it replaced, `new` what it left (None: deleted).
+
+    `time` is when we heard of it, Unix seconds.
+    """
 
     revision: int
     time: float
@@ -116,7 +120,10 @@ class Journal:
         self._moved = asyncio.Event()
 
     async def run(self) -> None:
-        """Watch until cancelled; from the beginning of the cluster. RuntimeError when etcd ends the watch: the journal had a hole."""
+        """Watch until cancelled; from the beginning of the cluster.
+
+        RuntimeError when etcd ends the watch: the journal had a hole.
+        """
         body = {
             "create_request": {"key": _base64("/registry/"), "range_end": _base64("/registry0"), "start_revision": "1"}
         }
@@ -152,7 +159,9 @@ class Journal:
         self.now.apply(moment)
 
     async def until(self, true: Callable[[], object], *, within: float) -> bool:
-        """Wait until `true()` is, looked at after each change and each half second; False after `within` seconds (see `Deadline`)."""
+        """Wait until `true()` is, looked at after each change and each half second; False after `within` seconds (see
+        `Deadline`).
+        """
         deadline = Deadline(within)
         while not true():
             left = deadline.left()

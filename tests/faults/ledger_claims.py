@@ -2,12 +2,12 @@
 
 Held against the simulated kubelets' ledger, with the journal to say which Job and node (by UID) a pod was of.
 
-One second run is Kubernetes' own: a Job controller that never hears that its pod was created makes another ("the same program may sometimes
-be started twice"). So a pod that came as the API server died may have one twin of the same Job beside or after it; a twin of any other pod,
-or a second Job, is the operator's doing.
+One second run is Kubernetes' own: a Job controller that never hears that its pod was created makes another ("the same
+program may sometimes be started twice"). So a pod that came as the API server died may have one twin of the same Job
+beside or after it; a twin of any other pod, or a second Job, is the operator's doing.
 
-Another is that of a node which is deleted and comes back under its name while a pod of the former one is still bound to it: its kubelet
-starts that very pod, which may have ended on the former machine before anybody heard of it.
+Another is that of a node which is deleted and comes back under its name while a pod of the former one is still bound to
+it: its kubelet starts that very pod, which may have ended on the former machine before anybody heard of it.
 """
 
 from collections import Counter, defaultdict
@@ -23,7 +23,9 @@ from tests.faults.reading import Claimed, Signals, claimed
 Unit = tuple[str, str, str, str, str]
 """(node, its UID, package, version, stage)."""
 UNANSWERED_SECONDS: Final = 1.0
-"""A pod's creation may be so much older than the API server's death and its answer be lost; or be heard of so much later by the journal."""
+"""A pod's creation may be so much older than the API server's death and its answer be lost; or be heard of so much
+later by the journal.
+"""
 
 
 @dataclass(slots=True)
@@ -102,7 +104,9 @@ def history_of(moments: Sequence[Moment], cr: str, signals: Signals) -> History:
 def check_ledger(
     ledger: Sequence[Entry], moments: Sequence[Moment], cr: str, signals: Signals, *, backoff_limit: int
 ) -> Counter[str]:
-    """AssertionError when a stage ran twice, ran out of order, ran beside itself or too often; gives counts for a report."""
+    """AssertionError when a stage ran twice, ran out of order, ran beside itself or too often; gives counts for a
+    report.
+    """
     history = history_of(moments, cr, signals)
     steps = [e for e in ledger if e.cr == cr and e.container == f"{e.package}-{e.stage}"]
     wrong = [
@@ -128,7 +132,9 @@ def _succeeded(steps: Sequence[Entry]) -> list[Entry]:
 
 
 def _twice(steps: Sequence[Entry], history: History, signals: Signals) -> list[str]:
-    """LIF-2: one successful run of the step container, unless the Job or pod of the earlier was taken away before it was over."""
+    """LIF-2: one successful run of the step container, unless the Job or pod of the earlier was taken away before it
+    was over.
+    """
     runs: dict[Unit, list[Entry]] = defaultdict(list)
     for entry in _succeeded(steps):
         runs[_unit(entry, history)].append(entry)
@@ -141,13 +147,16 @@ def _twice(steps: Sequence[Entry], history: History, signals: Signals) -> list[s
             edited = claim is not None and history.gone_generation.get(job, 0) > claim.generation
             if not (by_hand or edited or history.twins(earlier, later) or history.inherited(earlier, later)):
                 wrong.append(
-                    f"{'/'.join(unit)} ran {len(found)} times: pods {[history.origin(e) for e in found]}, runs {[e.run for e in found]}"
+                    f"{'/'.join(unit)} ran {len(found)} times: pods {[history.origin(e) for e in found]}, runs "
+                    f"{[e.run for e in found]}"
                 )
     return wrong
 
 
 def _too_often(steps: Sequence[Entry], history: History, signals: Signals) -> list[str]:
-    """Once the step has succeeded in a Job that completes, no other pod of it starts, unless the first was deleted by hand."""
+    """Once the step has succeeded in a Job that completes, no other pod of it starts, unless the first was deleted by
+    hand.
+    """
     over: dict[str, Entry] = {}
     wrong = []
     for entry in steps:
@@ -156,7 +165,8 @@ def _too_often(steps: Sequence[Entry], history: History, signals: Signals) -> li
             over[entry.pod_uid] = entry
         if entry.event is Event.START and job in history.completed:
             wrong += [
-                f"{entry.pod} of {entry.node} started after {entry.package} {entry.stage} had succeeded in its Job, in {earlier.pod}"
+                f"{entry.pod} of {entry.node} started after {entry.package} {entry.stage} had succeeded in "
+                f"its Job, in {earlier.pod}"
                 for earlier in over.values()
                 if history.job(earlier) == job
                 and not (history.twins(earlier, entry) or history.inherited(earlier, entry))
@@ -172,14 +182,17 @@ def _attempts(steps: Sequence[Entry], history: History, backoff_limit: int) -> l
             if earlier is entry or not history.inherited(earlier, entry):
                 started[history.job(entry) or entry.pod_uid] += 1
     return [
-        f"Job {history.jobs[job].name if job in history.jobs else job} had {count} attempts, {backoff_limit + 1} allowed"
+        f"Job {history.jobs[job].name if job in history.jobs else job} had {count} attempts, "
+        f"{backoff_limit + 1} allowed"
         for job, count in started.items()
         if count > backoff_limit + 1
     ]
 
 
 def _beside_itself(steps: Sequence[Entry], history: History, signals: Signals) -> list[str]:
-    """Two step containers of one package at the same time on one host; a Job deleted by hand in the background leaves its pod behind."""
+    """Two step containers of one package at the same time on one host; a Job deleted by hand in the background leaves
+    its pod behind.
+    """
     running: dict[tuple[str, str], dict[str, Entry]] = defaultdict(dict)
     wrong = []
     for entry in sorted(steps, key=lambda e: e.time):
@@ -196,7 +209,8 @@ def _beside_itself(steps: Sequence[Entry], history: History, signals: Signals) -
             ]
             if others:
                 wrong.append(
-                    f"{entry.node}: {entry.pod} ({entry.stage} {entry.version}) started while {[o.pod for o in others]} ran"
+                    f"{entry.node}: {entry.pod} ({entry.stage} {entry.version}) started while "
+                    f"{[o.pod for o in others]} ran"
                 )
             alive[entry.pod_uid] = entry
     return wrong

@@ -1,4 +1,6 @@
-"""The claim that a bad package stays inside the budget (SAF-1, SAF-3), for the fault tests and the seeded simulation."""
+"""The claim that a bad package stays inside the budget (SAF-1, SAF-3), for the fault tests and the
+seeded simulation.
+"""
 
 from typing import Any
 
@@ -17,7 +19,9 @@ class OutOfService:
         self._cr = cr
         self._cordoned: set[str] = set()
         self._others: dict[str, float] = {}
-        """Nodes that somebody else cordoned, or that are only not Ready, and when that or their failure last changed."""
+        """Nodes that somebody else cordoned, or that are only not Ready, and when that or their
+        failure last changed.
+        """
 
     def __contains__(self, name: str) -> bool:
         return name in self._cordoned or name in self._others
@@ -27,7 +31,9 @@ class OutOfService:
         return self._cordoned | {name for name, since in self._others.items() if since <= by}
 
     def update(self, name: str, moment: Moment, cluster: ClusterState, *, works: bool) -> None:
-        """Look at the node again. `works` says that it is in progress, so that an erroring entry is only being retried."""
+        """Look at the node again. `works` says that it is in progress, so that an erroring entry is
+        only being retried.
+        """
         node, cr = cluster.nodes.get(name), cluster.crs.get(self._cr)
         was_cordoned = name in self._cordoned
         self._cordoned.discard(name)

@@ -1,4 +1,6 @@
-"""How the claims read objects: spelled out from the contract (CON-7, CON-10, CON-13 to CON-15), not taken from the operator."""
+"""How the claims read objects: spelled out from the contract (CON-7, CON-10, CON-13 to CON-15), not taken from the
+operator.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -11,14 +13,17 @@ from nodewright.model.objects import Job, Node, NodeWrightObject
 
 KEY: Final = "nodewright.nvidia.com"
 ORDER: Final = {
-    "apply": 0, "upgrade": 0, "config": 1, "interrupt": 2, "post-interrupt": 3, "uninstall": 4, "uninstall-interrupt": 5,
+    "apply": 0, "upgrade": 0, "config": 1, "interrupt": 2, "post-interrupt": 3, "uninstall": 4,
+    "uninstall-interrupt": 5,
 }  # fmt: skip
 Entry = dict[str, Any]
 
 
 @dataclass(slots=True)
 class Signals:
-    """What the test did that explains a second run: UIDs of Jobs and pods it deleted, Unix times when it killed the API server."""
+    """What the test did that explains a second run: UIDs of Jobs and pods it deleted, Unix times when it killed the API
+    server.
+    """
 
     deleted: set[str] = field(default_factory=set)
     outages: list[float] = field(default_factory=list)
@@ -68,7 +73,9 @@ def boot_id_on(job: Job) -> str:
 
 
 def holds(job: Job) -> bool:
-    """Whether the Job holds a slot (JOB-12): unfinished, and not failed for good, of which `FailureTarget` is the verdict (JOB-6)."""
+    """Whether the Job holds a slot (JOB-12): unfinished, and not failed for good, of which `FailureTarget` is the
+    verdict (JOB-6).
+    """
     return not job.finished and job.condition("FailureTarget") is None
 
 

@@ -1,4 +1,6 @@
-"""The API server goes away, and comes back with or without its memory: nothing is done twice, nothing is forgotten (invariant 7)."""
+"""The API server goes away, and comes back with or without its memory: nothing is done twice, nothing is forgotten
+(invariant 7).
+"""
 
 import asyncio
 
@@ -32,7 +34,9 @@ async def test_twenty_seconds_without_an_api_server(worlds: OpenWorld) -> None:
 
 @pytest.mark.slow
 async def test_watches_that_etcd_was_compacted_under(worlds: OpenWorld) -> None:
-    """Traps 2, 3, B151: every watch is answered 410 and relists; what was deleted meanwhile is gone from the picture too."""
+    """Traps 2, 3, B151: every watch is answered 410 and relists; what was deleted meanwhile is gone from the picture
+    too.
+    """
     count = scaled(40)
     async with worlds([f"node-{number:03d}" for number in range(count)]) as world:
         await _half_way(world, count)

@@ -1,4 +1,6 @@
-"""People delete what they like, nodes come and go, the spec is edited in the middle: each is a signal, and only that (invariant 2)."""
+"""People delete what they like, nodes come and go, the spec is edited in the middle: each is a signal, and only that
+(invariant 2).
+"""
 
 import asyncio
 import itertools
@@ -42,7 +44,9 @@ async def test_jobs_and_pods_deleted_by_hand(worlds: OpenWorld) -> None:
 
 
 async def _forgotten_jobs(world: World) -> set[str]:
-    """Replace each Job twice in quick succession, so that the Job controller misses pods; the UIDs of the Jobs that get none."""
+    """Replace each Job twice in quick succession, so that the Job controller misses pods; the UIDs of the Jobs that get
+    none.
+    """
     for name in list(world.journal.now.jobs):
         body = json.loads(await world.client.get(JOB, name, namespace=NAMESPACE))
         del body["spec"]["selector"]
@@ -83,7 +87,9 @@ async def test_a_job_that_the_job_controller_forgot_gets_its_pod(worlds: OpenWor
 
 @pytest.mark.slow
 async def test_nodes_that_come_and_go(worlds: OpenWorld) -> None:
-    """ROL-19, JOB-11, trap 59: a deleted node leaves every map and frees its slot; one of its name is another node, from the start."""
+    """ROL-19, JOB-11, trap 59: a deleted node leaves every map and frees its slot; one of its name is another node,
+    from the start.
+    """
     count = scaled(30)
     names = [f"node-{number:03d}" for number in range(count)]
     async with worlds(names) as world:
@@ -119,7 +125,9 @@ async def test_nodes_that_come_and_go(worlds: OpenWorld) -> None:
 
 @pytest.mark.slow
 async def test_nodes_that_are_replaced_just_as_a_step_ends(worlds: OpenWorld) -> None:
-    """ROL-19, JOB-11: the Job of the former node may still succeed, on the new one; that counts for nothing, and all stages run there."""
+    """ROL-19, JOB-11: the Job of the former node may still succeed, on the new one; that counts for nothing, and all
+    stages run there.
+    """
     names = [f"node-{number:03d}" for number in range(12)]
     async with worlds(names) as world:
 
@@ -147,7 +155,9 @@ async def test_nodes_that_are_replaced_just_as_a_step_ends(worlds: OpenWorld) ->
 
 @pytest.mark.slow
 async def test_a_spec_that_is_edited_several_times_in_the_middle(worlds: OpenWorld) -> None:
-    """CHG-6, JOB-10, ROL-15, B154, B155: a version raised twice, a package added, one removed, the budget changed both ways."""
+    """CHG-6, JOB-10, ROL-15, B154, B155: a version raised twice, a package added, one removed, the budget changed both
+    ways.
+    """
     count = scaled(30)
     async with worlds([f"node-{number:03d}" for number in range(count)]) as world:
         await world.start_operator()

@@ -1,4 +1,6 @@
-"""A drain and a reboot go on where they were: the operator is killed in each phase, and the leader changes in mid-reboot (LIF-2)."""
+"""A drain and a reboot go on where they were: the operator is killed in each phase, and the leader changes in
+mid-reboot (LIF-2).
+"""
 
 import asyncio
 import contextlib
@@ -51,7 +53,8 @@ class Drains:
     async def let_go(self, phase: str) -> None:
         """Whatever keeps the node in its phase is taken away.
 
-        An eviction whose sender was killed may leave even a pod without a grace period terminating, which a kubelet would end.
+        An eviction whose sender was killed may leave even a pod without a grace period terminating, which a kubelet
+        would end.
         """
         web = self.world.journal.now.workloads.get(f"web-{phase}")
         if web is not None and web.metadata.deletion_timestamp is not None:
@@ -91,7 +94,8 @@ class Drains:
         return look
 
     def _evicted(self) -> set[str]:
-        """The pods that went by eviction, as etcd has it; each from a cordoned node, and before any Job came there (INT-1, INT-2).
+        """The pods that went by eviction, as etcd has it; each from a cordoned node, and before any Job came there
+        (INT-1, INT-2).
 
         The audit log cannot tell: an eviction whose sender is killed may be carried out, and logged as failed.
         """
@@ -143,7 +147,9 @@ def is_cordoned(node: Node) -> bool:
 
 
 async def test_the_operator_is_killed_in_every_phase_of_a_drain(worlds: OpenWorld) -> None:
-    """LIF-2, INT-2, INT-4 to INT-9, INT-12, INT-16: what is left goes on, no pod is evicted twice, no cordon is left."""
+    """LIF-2, INT-2, INT-4 to INT-9, INT-12, INT-16: what is left goes on, no pod is evicted twice,
+    no cordon is left.
+    """
     async with worlds([node_of(phase) for phase in PHASES]) as world:
         drains = Drains(world)
         await drains.prepare()
@@ -173,7 +179,9 @@ async def test_the_operator_is_killed_in_every_phase_of_a_drain(worlds: OpenWorl
 
 
 async def test_the_leader_changes_in_the_middle_of_a_reboot(worlds: OpenWorld) -> None:
-    """INT-14, trap 33, B157: the boot that the old leader asked for ends the interrupt under the new one, and nothing boots twice."""
+    """INT-14, trap 33, B157: the boot that the old leader asked for ends the interrupt under the new one, and nothing
+    boots twice.
+    """
     names = [f"node-{number}" for number in range(4)]
     async with worlds(names) as world:
         for name in ("operator-0", "operator-1"):

@@ -7,7 +7,8 @@ from tests.faults.world import SCALE, package, scaled
 
 
 async def test_a_rollout_with_failing_packages_survives_kill_9_every_few_seconds(worlds: OpenWorld) -> None:
-    """LIF-2, B05, B25: some attempts fail and are retried, some stages fail for good, and the operator dies between any two writes.
+    """LIF-2, B05, B25: some attempts fail and are retried, some stages fail for good, and the operator dies between any
+    two writes.
 
     Without election, so that each new process writes at once, while requests of the killed one may still be under way.
     """

@@ -1,8 +1,10 @@
-"""The world a fault test breaks: a control plane of its own, simulated kubelets with a ledger, the operator as processes, and a journal.
+"""The world a fault test breaks: a control plane of its own, simulated kubelets with a ledger, the operator as
+processes, and a journal.
 
-The operator runs as in production, under its own service account, with the production settings but for the interface it listens on and
-``JOB_BACKOFF_LIMIT`` (the Job controller waits 10 s before a first retry and doubles that). What is done by hand goes through here too,
-so that the claims know which second run was asked for. Sizes come from the environment, for longer runs.
+The operator runs as in production, under its own service account, with the production settings but for the interface it
+listens on and ``JOB_BACKOFF_LIMIT`` (the Job controller waits 10 s before a first retry and doubles that). What is done
+by hand goes through here too, so that the claims know which second run was asked for. Sizes come from the environment,
+for longer runs.
 """
 
 import asyncio
@@ -51,8 +53,10 @@ LEASE: Final = "nodewright-operator"
 FREE: Final = frozenset({"leases", "events", "tokenreviews", "subjectaccessreviews"})
 """Writes that any replica may send at any time."""
 EXPECTATIONS_SECONDS: Final = 330.0
-"""Kubernetes' own: so long may the Job controller await a pod whose coming it missed, as when the pod or its Job was deleted in that moment
-or the API server was away; until then the Job gets no other, and then only because the operator nudges it (JOB-9a, JOB-9b)."""
+"""Kubernetes' own: so long may the Job controller await a pod whose coming it missed, as when the pod or its Job was
+deleted in that moment or the API server was away; until then the Job gets no other, and then only because the operator
+nudges it (JOB-9a, JOB-9b).
+"""
 NOTED_SECONDS: Final = 0.5
 """A request that was sent in time may be noted so much later on a busy machine."""
 
@@ -90,7 +94,8 @@ class World:
     async def start_operator(self, name: str = "operator-0", *, elect: bool = True, wait: bool = True) -> None:
         """Start a replica, again too: the same pod name, token and ports. `wait`: return when it says that it is ready.
 
-        Without election a single replica works on at once after it was killed, instead of when its own old lease has run out.
+        Without election a single replica works on at once after it was killed, instead of when its own old lease has
+        run out.
         """
         if name not in self._kubeconfigs:
             self._kubeconfigs[name] = await asyncio.to_thread(
@@ -116,7 +121,9 @@ class World:
             await asyncio.sleep(0.1)
 
     async def kill_api_server(self) -> None:
-        """SIGKILL; the claims are told when, because an answer that is lost then makes the Job controller start a pod twice."""
+        """SIGKILL; the claims are told when, because an answer that is lost then makes the Job controller start a pod
+        twice.
+        """
         self.signals.outages.append(time.time())
         await asyncio.to_thread(self.plane.kill_api_server)
 
@@ -146,7 +153,9 @@ class World:
         return "JTI=" + str(json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))["jti"])
 
     def work_of(self, name: str) -> list[Request]:
-        """A replica's writes that need the lease: all but the lease itself, events, and reviews of who may read metrics."""
+        """A replica's writes that need the lease: all but the lease itself, events, and reviews of who may read
+        metrics.
+        """
         mine = self.credential(name)
         return [r for r in self.requests() if r.credential == mine and r.is_write and r.resource not in FREE]
 
@@ -333,13 +342,15 @@ class World:
                 claim = claimed(job)
                 conditions = [c.type for c in job.status.conditions if c.status == "True"]
                 lines.append(
-                    f"Job {job.metadata.name} {claim.stage} of {claim.package} on {claim.node} run {claim.run} {conditions} "
+                    f"Job {job.metadata.name} {claim.stage} of {claim.package} on {claim.node} run "
+                    f"{claim.run} {conditions} "
                     f"active={job.status.active} failed={job.status.failed} going={job.metadata.deletion_timestamp}"
                 )
         for pod in (*now.workloads.values(), *now.pods.values()):
             if pod.status.phase not in ("Succeeded", "Failed") or pod.metadata.deletion_timestamp:
                 lines.append(
-                    f"Pod {pod.metadata.name} on {pod.spec.node_name} {pod.status.phase} going={pod.metadata.deletion_timestamp}"
+                    f"Pod {pod.metadata.name} on {pod.spec.node_name} {pod.status.phase} "
+                    f"going={pod.metadata.deletion_timestamp}"
                 )
         lines = lines[:80]
         lines += [self.processes.log_tail(name, 25) for name in self._kubeconfigs]

@@ -1,7 +1,8 @@
-"""Hosts with a real kubelet and containerd on one machine, each with a root, processes and mounts of its own (`host.sh`).
+"""Hosts with a real kubelet and containerd on one machine, each with a root, processes and mounts of its own
+(`host.sh`).
 
-What a stage pod mounts as the host's `/` is the folder `Host.root`, so that a test reads there what a package left. Nothing of it
-outlives the `Keeper` that started it, but for control groups, which `close` removes.
+What a stage pod mounts as the host's `/` is the folder `Host.root`, so that a test reads there what a package left.
+Nothing of it outlives the `Keeper` that started it, but for control groups, which `close` removes.
 """
 
 import contextlib
@@ -70,7 +71,9 @@ class Host:
         self._pid = self._keeper.start(self.name, command, log=self._folder / "host.log", environment=environment)
 
     def welcome(self) -> None:
-        """Gives the registered node its address on loopback, which no kubelet would take by itself, and lets pods come."""
+        """Gives the registered node its address on loopback, which no kubelet would take by itself,
+        and lets pods come.
+        """
         addresses = [{"type": "InternalIP", "address": "127.0.0.1"}, {"type": "Hostname", "address": self.name}]
         patch = json.dumps({"status": {"addresses": addresses}})
         self._cluster.kubectl("patch", "node", self.name, "--subresource=status", "--type=merge", f"--patch={patch}")
@@ -106,7 +109,9 @@ class Host:
         return "".join(self.read(f"/var/log/skyhook/{name}") for name in found)
 
     def kill_service(self, name: str, *, stay_down: bool = False) -> None:
-        """SIGKILL for `kubelet` or `containerd`; it comes back by itself unless it is to stay down, until `start_service`."""
+        """SIGKILL for `kubelet` or `containerd`; it comes back by itself unless it is to stay down, until
+        `start_service`.
+        """
         hold = f"touch /run/{name}.stopped; " if stay_down else ""
         self.run("/bin/sh", "-c", f"{hold}kill -KILL $(cat /run/{name}.pid)")
 

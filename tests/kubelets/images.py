@@ -57,7 +57,8 @@ class Images:
         return self._build("pause:test", context)
 
     def package(self, name: str, version: str, *, steps: Mapping[str, str] | None = None) -> str:
-        """A package's image without its tag: the sample of that name and version, `steps` in the place of its programs of that name.
+        """A package's image without its tag: the sample of that name and version, `steps` in the place of its programs
+        of that name.
 
         A program that the sample lacks becomes the step of the mode it is named for, as `post_interrupt_check.sh` does.
         """

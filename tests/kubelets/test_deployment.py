@@ -33,7 +33,9 @@ def _status(world: World) -> Any:
 
 
 def _overlay(world: World, folder: Path) -> Path:
-    """`deploy` with what this cluster lacks: pods with a network of their own, which the webhooks need too, and free ports."""
+    """`deploy` with what this cluster lacks: pods with a network of their own, which the webhooks need too, and free
+    ports.
+    """
     image, _, tag = world.images.operator().rpartition(":")
     server, probes = urlsplit(world.cluster.server), free_port()
     settings = {

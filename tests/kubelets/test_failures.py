@@ -6,7 +6,9 @@ from tests.kubelets.world import World
 
 
 def test_a_failing_step_is_retried_and_shown_until_a_new_version_mends_it(world: World) -> None:
-    """JOB-1, JOB-5, JOB-7, LIF-11, CLI-6, then CHG-6 and AGT-7: the upgrade runs on the host where the old version never got through"""
+    """JOB-1, JOB-5, JOB-7, LIF-11, CLI-6, then CHG-6 and AGT-7: the upgrade runs on the host where the old version
+    never got through
+    """
     host = world.hosts[0]
     broken = {"apply.sh": "echo 'the disk is read-only' >&2; exit 3"}
     world.apply("shaky", nodes=[host], packages={"shaky": world.package("shaky", "0.1.0", steps=broken)})

@@ -1,4 +1,6 @@
-"""Simulated kubelets report what real ones do: the same pods on a host and on a simulated node of one cluster, side by side."""
+"""Simulated kubelets report what real ones do: the same pods on a host and on a simulated node of one cluster, side by
+side.
+"""
 
 import json
 from collections.abc import Callable, Iterator, Mapping

@@ -1,4 +1,6 @@
-"""A rollout on real kubelets: what it leaves on hosts, and what happens when spec, package or host change (issue of real kubelets)."""
+"""A rollout on real kubelets: what it leaves on hosts, and what happens when spec, package or host change (issue of
+real kubelets).
+"""
 
 import json
 

@@ -73,7 +73,9 @@ class World:
         files: Mapping[str, str] = _NO_FILES,
         **spec: Any,
     ) -> dict[str, Any]:
-        """The sample package under that name as a spec has it, its image built and pushed; `steps` as `Images.package` takes them."""
+        """The sample package under that name as a spec has it, its image built and pushed; `steps` as `Images.package`
+        takes them.
+        """
         image = self.images.package(name, version, steps=steps)
         return {"version": version, "image": image, "configMap": {"tuning.conf": "level = 3\n", **files}, **spec}
 

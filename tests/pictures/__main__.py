@@ -1,4 +1,6 @@
-"""`python -m tests.pictures [NAME …]`: draws the pictures of docs/pictures anew, each from a rollout that runs for it."""
+"""`python -m tests.pictures [NAME …]`: draws the pictures of docs/pictures anew, each from a
+rollout that runs for it.
+"""
 
 import argparse
 import importlib

@@ -24,7 +24,9 @@ class Camera:
         self.browser = browser
 
     def take(self, page: str, name: str, *, width: int, until: str = "body", hidden: str = "") -> None:
-        """`docs/pictures/NAME.png` of a page, from its top to the end of the element `until`, without what `hidden` selects."""
+        """`docs/pictures/NAME.png` of a page, from its top to the end of the element `until`, without what `hidden`
+        selects.
+        """
         with tempfile.NamedTemporaryFile("w", suffix=".html", encoding="utf-8") as file:
             file.write(f"{page}<style>{hidden} {{ display: none }}</style>" if hidden else page)
             file.flush()

@@ -56,7 +56,8 @@ def take(camera: Camera) -> None:
 def _draw(camera: Camera, name: str, rows: tuple[int, int], address: str, start: float, end: float) -> None:
     page = Path(__file__).with_name("dashboard.html").read_text("utf-8")
     values = {
-        "dashboard": json.dumps(dashboard()), "prometheus": address, "start": start, "end": end, "from": rows[0], "to": rows[1],
+        "dashboard": json.dumps(dashboard()), "prometheus": address, "start": start, "end": end, "from": rows[0],
+        "to": rows[1],
     }  # fmt: skip
     for key, value in values.items():
         page = page.replace(f"{{{{{key}}}}}", str(value))

@@ -1,4 +1,6 @@
-"""Everything that a release has offered is still there. docs/upgrading.md states the promise; `surface.txt` lists it."""
+"""Everything that a release has offered is still there. docs/upgrading.md states the promise;
+`surface.txt` lists it.
+"""
 
 import importlib.util
 import pkgutil

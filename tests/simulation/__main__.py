@@ -1,7 +1,9 @@
-"""`python -m tests.simulation --seeds 10000 [--start N] [--processes N] [--portions N] [--shrink] [--plant BUG] [--tell]`.
+"""`python -m tests.simulation --seeds 10000 [--start N] [--processes N] [--portions N] [--shrink] [--plant BUG]
+[--tell]`.
 
-Plays seeds, prints those that fail with what they contradict, and with `--shrink` keeps a short history of each in `regressions/`. The
-exit code is 1 if one failed. Strings hash the same in every run, so that a seed is the same history everywhere.
+Plays seeds, prints those that fail with what they contradict, and with `--shrink` keeps a short history of each in
+`regressions/`. The exit code is 1 if one failed. Strings hash the same in every run, so that a seed is the same history
+everywhere.
 """
 
 import argparse

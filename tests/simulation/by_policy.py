@@ -1,7 +1,8 @@
-"""The world of a scenario whose NodeWrights go by a DeploymentPolicy that people change, rename, delete and bring back (ROL-6 to ROL-16).
+"""The world of a scenario whose NodeWrights go by a DeploymentPolicy that people change, rename, delete and bring back
+(ROL-6 to ROL-16).
 
-Beside all that is claimed of any history: a node is picked only for a compartment that a policy had, and in the end every node is in
-exactly one compartment, of the policy as it is then, and none is left of an earlier one.
+Beside all that is claimed of any history: a node is picked only for a compartment that a policy had, and in the end
+every node is in exactly one compartment, of the policy as it is then, and none is left of an earlier one.
 """
 
 import asyncio

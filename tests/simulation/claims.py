@@ -1,7 +1,9 @@
-"""What has to be true after every write (invariants 1, 2, 4, 7, 8 of docs/design/cases.md), held against each as it happens.
+"""What has to be true after every write (invariants 1, 2, 4, 7, 8 of docs/design/cases.md), held against each as it
+happens.
 
-The claims are those of the fault tests where they fit. What they forgive, and why: a slot that was given while somebody moved the node
-in or out of the rollout by hand, and what an operator does not know yet because a fault keeps its watch from telling it.
+The claims are those of the fault tests where they fit. What they forgive, and why: a slot that was given while somebody
+moved the node in or out of the rollout by hand, and what an operator does not know yet because a fault keeps its watch
+from telling it.
 """
 
 import math
@@ -76,7 +78,9 @@ class Claims:
         self.rejoined_at[node] = journal.time()
 
     def recreated(self, cr: str) -> None:
-        """CHG-13: another NodeWright of that name; its numbers and generations begin anew, and what was on the nodes stays."""
+        """CHG-13: another NodeWright of that name; its numbers and generations begin anew, and what was on the nodes
+        stays.
+        """
         for _, claim in self.spoken:
             if isinstance(claim, Again) and claim.cr == cr:
                 claim.again()
@@ -129,7 +133,9 @@ class Budget(shared.BudgetHolds):
         self._count(self._under_way - away, out - away, moment)
 
     def _is_under_way(self, name: str, cluster: ClusterState) -> bool:
-        """Not one that reads complete and has lost its cordon: its pick is over in the patch after that, which others do not wait for."""
+        """Not one that reads complete and has lost its cordon: its pick is over in the patch after that, which others
+        do not wait for.
+        """
         if not super()._is_under_way(name, cluster):
             return False
         node, jobs = cluster.nodes[name], self._jobs.get(name, {}).values()
@@ -214,7 +220,8 @@ class Jobs(shared.JobsFollowState, Again):
 
 
 class Orders(shared.OrdersAreUnique, Again):
-    """ROL-14, except where nothing is left that could tell: the number's node went, and its operator too, before a status had it.
+    """ROL-14, except where nothing is left that could tell: the number's node went, and its operator too, before a
+    status had it.
 
     Between the pick and the status (a second at most) the number is only on the node and in the operator's memory.
     """
@@ -316,7 +323,9 @@ class Foreign(shared.ForeignDataSurvives):
 
 
 class Evidence:
-    """Invariant 8, JOB-5: an entry reads erroring only after a container of its run ended badly by itself, or ran out of time."""
+    """Invariant 8, JOB-5: an entry reads erroring only after a container of its run ended badly by itself, or ran out
+    of time.
+    """
 
     def __init__(self, cr: str) -> None:
         self.broken: list[str] = []

@@ -1,7 +1,7 @@
 """More of what has to be true after every write: who may be worked on, in whose turn, and what operators never touch.
 
-Each claim sees the writes of operators only, and looks at what was so for `UNDER_WAY_SECONDS`: what changed later they may not know yet.
-Relied on by `claims`, which holds them against each write.
+Each claim sees the writes of operators only, and looks at what was so for `UNDER_WAY_SECONDS`: what changed later they
+may not know yet. Relied on by `claims`, which holds them against each write.
 """
 
 from typing import TYPE_CHECKING, Any, Final
@@ -54,8 +54,9 @@ class Since:
 
 
 class Turns:
-    """ROL-2, ROL-3, ROL-17, ROL-18, LIF-7: no Job is made on a node that is left alone, before its turn, while the CR is held, or beside
-    another package under `serial`; and a suspended one is resumed only once nothing holds it."""
+    """ROL-2, ROL-3, ROL-17, ROL-18, LIF-7: no Job is made on a node that is left alone, before its turn, while the CR
+    is held, or beside another package under `serial`; and a suspended one is resumed only once nothing holds it.
+    """
 
     def __init__(self, crs: list[str], claims: "Claims") -> None:
         self.broken: list[str] = []
@@ -159,8 +160,10 @@ def _precedes(before: NodeWrightObject, cr: NodeWrightObject, node: Node) -> boo
 
 
 class Conduct:
-    """Operators never delete what is not recorded (JOB-8, B25), never re-stamp a condition (ROL-22, B08), never go back in
-    `observedGeneration` (ROL-24), and never touch a cordon that is not theirs (B110); and a host has one executor of a package (B128)."""
+    """Operators never delete what is not recorded (JOB-8, B25), never re-stamp a condition (ROL-22, B08), never go back
+    in `observedGeneration` (ROL-24), and never touch a cordon that is not theirs (B110); and a host has one executor of
+    a package (B128).
+    """
 
     def __init__(self, claims: "Claims") -> None:
         self.broken: list[str] = []
@@ -256,7 +259,9 @@ _named = msgspec.json.Decoder(_Named)
 
 
 class Storm:
-    """B161, invariant 3: nobody asks for the same write over and over; counted as requests, since one that changes nothing is no write."""
+    """B161, invariant 3: nobody asks for the same write over and over; counted as requests, since one that changes
+    nothing is no write.
+    """
 
     MOST: Final = 30
     """Requests of one process for one object within ten seconds, answered or not."""

@@ -1,7 +1,8 @@
 """What has to be true of every cordon, eviction and interrupt (INT-1 to INT-12, INT-16), spelled out from the rules.
 
-Cordons and interrupts are seen as writes, evictions as requests with their answers. Where several NodeWrights drain a node an eviction is
-right if it is right for one of them. As everywhere, what changed less than `UNDER_WAY_SECONDS` ago an operator may not know yet.
+Cordons and interrupts are seen as writes, evictions as requests with their answers. Where several NodeWrights drain a
+node an eviction is right if it is right for one of them. As everywhere, what changed less than `UNDER_WAY_SECONDS` ago
+an operator may not know yet.
 """
 
 from collections.abc import Iterator, Mapping
@@ -82,7 +83,9 @@ class Drains:
             self._foreign.add(moment.name)
 
     def _cr(self, moment: Write, cluster: ClusterState) -> None:
-        """INT-3, INT-16: no node keeps the cordon of a NodeWright that is complete, but one that is to be left alone (ROL-2)."""
+        """INT-3, INT-16: no node keeps the cordon of a NodeWright that is complete, but one that is to be left alone
+        (ROL-2).
+        """
         if moment.new is None:
             return
         for order in SUSPENDED:
@@ -158,8 +161,9 @@ class Drains:
 
 
 class Interrupts:
-    """INT-10 to INT-12: a node has one interrupt Job of a NodeWright at a time, everything that is ready for it shares it, and what shared
-    one that was carried out is not interrupted again for it."""
+    """INT-10 to INT-12: a node has one interrupt Job of a NodeWright at a time, everything that is ready for it shares
+    it, and what shared one that was carried out is not interrupted again for it.
+    """
 
     def __init__(self, claims: Claims) -> None:
         self._claims = claims

@@ -15,7 +15,9 @@ EVICTION_EFFECTS: Final = (
 
 
 def draw_drains(seed: int, crs: dict[str, dict[str, Any]], nodes: list[str], length: float) -> Drawn:
-    """The workloads and happenings of three in four scenarios that have interrupts; the specs get their drain settings."""
+    """The workloads and happenings of three in four scenarios that have interrupts; the specs get
+    their drain settings.
+    """
     rnd = random.Random(f"drains of {seed}")
     interrupts = any("interrupt" in package for spec in crs.values() for package in spec["packages"].values())
     if not interrupts or rnd.random() >= 0.75:
@@ -86,5 +88,6 @@ def _second_budget(rnd: random.Random, nodes: list[str], sets: list[str]) -> dic
 def _refused(rnd: random.Random, nodes: list[str], sets: list[str]) -> dict[str, Any]:
     return {
         "do": "fault", "who": "operator", "method": "POST", "resource": "eviction", "skip": rnd.choice([0, 0, 1, 2]),
-        "times": rnd.choice([1, 2, 4]), "effect": rnd.choice(EVICTION_EFFECTS), "seconds": round(rnd.uniform(0.05, 4.0), 2),
+        "times": rnd.choice([1, 2, 4]), "effect": rnd.choice(EVICTION_EFFECTS),
+        "seconds": round(rnd.uniform(0.05, 4.0), 2),
     }  # fmt: skip

@@ -18,7 +18,10 @@ RESCUES: Final = ("repair", "ignore", "delete")
 
 
 def draw_hosts(seed: int, crs: dict[str, dict[str, Any]], nodes: list[str]) -> Drawn:
-    """Return the kubelets' rules and the happenings. Changes one package of one spec, and may give that spec a budget."""
+    """Return the kubelets' rules and the happenings.
+
+    Changes one package of one spec, and may give that spec a budget.
+    """
     rnd = random.Random(f"hosts of {seed}")
     if rnd.random() >= SHARE or len(nodes) not in SIZES:
         return [], []

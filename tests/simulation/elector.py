@@ -1,4 +1,6 @@
-"""Leader election in the loop of the simulation: the product's `Campaign` and `Fence`, without the thread that production gives them."""
+"""Leader election in the loop of the simulation: the product's `Campaign` and `Fence`, without the thread that
+production gives them.
+"""
 
 import asyncio
 import contextlib
@@ -9,11 +11,15 @@ from controller_runtime.election.campaign import Campaign, LeaseClient
 from controller_runtime.election.lease import Timing
 
 HEARD_AFTER = 1.0
-"""Seconds until the main loop hears of a loss: in production another thread tells it, and until then only the fence holds it back."""
+"""Seconds until the main loop hears of a loss: in production another thread tells it, and until then only the fence
+holds it back.
+"""
 
 
 class LoopElector:
-    """Implements what the manager needs of an elector, as `LeaderElector` does: not sought again before the next `wait_leading`."""
+    """Implements what the manager needs of an elector, as `LeaderElector` does: not sought again before the next
+    `wait_leading`.
+    """
 
     def __init__(
         self, client: LeaseClient, *, namespace: str, name: str, identity: str, clock: Clock, fence: Fence

@@ -1,6 +1,7 @@
 """Faults of requests and watches: armed at a time, spent by the requests that match, one after the other.
 
-`Faults` is what the server asks before and after each request, and what a simulated process's client asks about its watches.
+`Faults` is what the server asks before and after each request, and what a simulated process's client asks about its
+watches.
 """
 
 import asyncio
@@ -224,7 +225,9 @@ class FaultyStream(Stream):
         watched.streams.append(self)
 
     async def chunk(self) -> bytes:
-        """The next bytes, as late as the faults have it; a stream that was silenced says nothing more until it is closed."""
+        """The next bytes, as late as the faults have it; a stream that was silenced says nothing more until it is
+        closed.
+        """
         reading: asyncio.Task[bytes] = asyncio.get_running_loop().create_task(self._inner.chunk())
         try:
             while True:

@@ -1,4 +1,6 @@
-"""What people and other software do to the cluster, at once and below all faults; the claims are told where a rule makes it a signal."""
+"""What people and other software do to the cluster, at once and below all faults; the claims are told where a rule
+makes it a signal.
+"""
 
 from typing import Any, Final
 

@@ -75,7 +75,9 @@ class Happenings:
         self._world.claims.doubt(until)
 
     def _do_expire(self, what: Happening) -> None:
-        """The watches of a process are dark for a while, and then the past is forgotten: only a list tells what happened."""
+        """The watches of a process are dark for a while, and then the past is forgotten: only a list tells what
+        happened.
+        """
         process, until = self._process(what), self._world.loop.time() + what["seconds"]
         process.watched.silent_until[""] = until
         self._world.claims.doubt(until)

@@ -1,6 +1,8 @@
-"""What has really happened on each simulated host, from the kubelets' ledger, and the claim that `complete` agrees with it.
+"""What has really happened on each simulated host, from the kubelets' ledger, and the claim that `complete` agrees with
+it.
 
-Nothing here comes from the operator. A host's record changes only when a pod runs to its end there or the machine goes down.
+Nothing here comes from the operator. A host's record changes only when a pod runs to its end there or the machine goes
+down.
 """
 
 from collections.abc import Iterator
@@ -106,8 +108,9 @@ class Hosts(Ledger):
 class CompleteIsTrue:
     """SAF-5, SAF-6, LIF-5, LIF-9: a package reads complete only if the host has had each stage it needed, in order.
 
-    A reboot counts when the machine went down between `config` and `post-interrupt`, whatever its Job says. One thing is
-    forgiven: a person who sends an entry back without `interruptPending` has said that no interrupt is needed (LIF-8).
+    A reboot counts when the machine went down between `config` and `post-interrupt`, whatever its Job says. One thing
+    is forgiven: a person who sends an entry back without `interruptPending` has said that no interrupt is needed
+    (LIF-8).
     """
 
     def __init__(self, crs: list[str], hosts: Hosts) -> None:

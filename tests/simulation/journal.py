@@ -1,4 +1,5 @@
-"""Every write, in order, seen below the API server, with who asked for it; and a digest by which two histories are compared.
+"""Every write, in order, seen below the API server, with who asked for it; and a digest by which two histories are
+compared.
 
 The picture and the moments are those of the fault tests, so that their claims hold here too.
 """

@@ -1,4 +1,5 @@
-"""A virtual loop in which a process can be frozen, as SIGSTOP does: time goes on, and all it missed happens when it is thawed.
+"""A virtual loop in which a process can be frozen, as SIGSTOP does: time goes on, and all it missed happens when it is
+thawed.
 
 What belongs to a process says so in its context (`PROCESS`). `world` relies on it.
 """

@@ -1,7 +1,9 @@
-"""The world of a scenario with an old operator's fleet in it: a Skyhook on the same nodes, at work for a while, then done (MIG-1 to MIG-5).
+"""The world of a scenario with an old operator's fleet in it: a Skyhook on the same nodes, at work for a while, then
+done (MIG-1 to MIG-5).
 
-Beside all that is claimed of any history: while the Skyhook holds no Job is made; its NodeWright is stamped only when every node has its
-keys; no stage runs again on a node on which it was complete; in the end all is complete, and the old copies are gone.
+Beside all that is claimed of any history: while the Skyhook holds no Job is made; its NodeWright is stamped only when
+every node has its keys; no stage runs again on a node on which it was complete; in the end all is complete, and the old
+copies are gone.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
 """Everything in the product that is random by nature, nailed to a seed for the time of a run.
 
-These are boot IDs, suffixes of event names, jitter, and the garbage collector, which would keep every simulated operator for good.
+These are boot IDs, suffixes of event names, jitter, and the garbage collector, which would keep every simulated
+operator for good.
 """
 
 import contextlib

@@ -1,4 +1,6 @@
-"""The operator under simulation: `nodewright.operator.wiring.serve`, unchanged, on a client, a clock and a memory of its own."""
+"""The operator under simulation: `nodewright.operator.wiring.serve`, unchanged, on a client, a clock and a memory of
+its own.
+"""
 
 import asyncio
 import contextlib

@@ -1,4 +1,6 @@
-"""Planted bugs of cordons, drains and interrupts, for `plants`: each takes away one thing that a rule asks for, and says which."""
+"""Planted bugs of cordons, drains and interrupts, for `plants`: each takes away one thing that a rule asks for, and
+says which.
+"""
 
 import contextlib
 from collections.abc import Callable

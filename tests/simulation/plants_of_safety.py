@@ -1,4 +1,7 @@
-"""Planted bugs that let a bad package leave its budget, or make `complete` untrue. `plants` lists them with the others."""
+"""Planted bugs that let a bad package leave its budget, or make `complete` untrue.
+
+`plants` lists them with the others.
+"""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -1,7 +1,7 @@
 """What a seed stands for: nodes, NodeWrights, what containers do, and a list of things that happen, as plain JSON.
 
-Everything random is drawn here, before the run; the run itself draws nothing. So a history can be shortened by leaving things out, be
-read by a person, and be kept. Relied on by `world`, which plays it, and by `shrink`.
+Everything random is drawn here, before the run; the run itself draws nothing. So a history can be shortened by leaving
+things out, be read by a person, and be kept. Relied on by `world`, which plays it, and by `shrink`.
 """
 
 import json
@@ -291,7 +291,9 @@ class _Draw:
 
 
 def _add_interrupts(drawn: _Draw) -> None:
-    """In three of ten seeds packages have interrupts, and some can be uninstalled; from numbers of its own, as in `_More`."""
+    """In three of ten seeds packages have interrupts, and some can be uninstalled; from numbers of its own, as in
+    `_More`.
+    """
     rnd = random.Random(f"interrupts of {drawn.seed}")
     if rnd.random() >= 0.3:
         return
@@ -314,7 +316,8 @@ class _More:
     def happenings(self) -> list[Happening]:
         rnd = self.random
         moves = [
-            self._reading, self._refused, self._cordon, self._burst, self._recreate, self._edit, self._configmap, self._apart,
+            self._reading, self._refused, self._cordon, self._burst, self._recreate, self._edit, self._configmap,
+            self._apart,
         ]  # fmt: skip
         count = rnd.choices([0, 1, 2, 4], [35, 30, 20, 15])[0]
         chosen = rnd.choices(moves, [25, 15, 12, 12, 14, 16, 6, 16], k=count)

@@ -1,6 +1,8 @@
-"""Makes a failing scenario short: leaves out happenings, rules, nodes and NodeWrights for as long as the same claim is still broken.
+"""Makes a failing scenario short: leaves out happenings, rules, nodes and NodeWrights for as long as the same claim is
+still broken.
 
-Bounded by the number of tries, each of which is a whole run: what is found does not depend on the machine. Relied on by the command.
+Bounded by the number of tries, each of which is a whole run: what is found does not depend on the machine. Relied on by
+the command.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,6 @@
-"""A fleet of the old operator under the simulation's faults: nothing is lost or run twice, and planted bugs are found (MIG-1 to MIG-5)."""
+"""A fleet of the old operator under the simulation's faults: nothing is lost or run twice, and planted bugs are found
+(MIG-1 to MIG-5).
+"""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext

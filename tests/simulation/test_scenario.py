@@ -1,4 +1,6 @@
-"""What seeds draw: everything the simulation promises does happen, since a claim about what never happens cannot fail."""
+"""What seeds draw: everything the simulation promises does happen, since a claim about what never
+happens cannot fail.
+"""
 
 import json
 import re
@@ -28,8 +30,8 @@ def in_so_many(*wanted: tuple[str, object]) -> int:
 @pytest.mark.parametrize(
     "what",
     ["cut", "end", "silence", "lag", "expire", "deaf", "freeze", "kill", "restart", "jump", "node-gone", "reboot", "kubelet-down",
-     "taint", "ignore", "relabel", "cordon", "delete-job", "delete-pod", "delete-configmap", "edit", "order", "reset", "rerun",
-     "touch", "touch-status", "burst", "recreate", "uncordon", "pod", "budget", "second-budget", "rescue"],
+     "taint", "ignore", "relabel", "cordon", "delete-job", "delete-pod", "delete-configmap", "edit", "order", "reset",
+     "rerun", "touch", "touch-status", "burst", "recreate", "uncordon", "pod", "budget", "second-budget", "rescue"],
 )  # fmt: skip
 def test_each_happening_is_drawn(what: str) -> None:
     assert in_so_many(("do", what)) >= OFTEN_ENOUGH

@@ -1,4 +1,5 @@
-"""The whole operator under seeded disasters: nothing is broken at any moment, a seed is one history, and planted bugs are found.
+"""The whole operator under seeded disasters: nothing is broken at any moment, a seed is one history, and planted bugs
+are found.
 
 Runs as a command of its own: strings hash the same there in every run, so that a seed that fails here fails everywhere.
 """
@@ -53,7 +54,9 @@ def command(*arguments: str, hash_seed: str = "0") -> subprocess.CompletedProces
 @pytest.mark.slow
 @pytest.mark.parametrize("start", range(0, SEEDS, AT_A_TIME))
 def test_no_seed_breaks_an_invariant_and_all_converge(start: int) -> None:
-    """Invariants 1 to 4 and 7 to 10 (5 and 6 are not looked at here); LIF-2: whatever happens, the rollout ends, and ends in silence."""
+    """Invariants 1 to 4 and 7 to 10 (5 and 6 are not looked at here); LIF-2: whatever happens, the rollout ends, and
+    ends in silence.
+    """
     ended = command("--start", str(start), "--seeds", str(min(AT_A_TIME, SEEDS - start)), "--processes", "2")
     assert ended.returncode == 0, ended.stdout + ended.stderr
 

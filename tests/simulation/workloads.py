@@ -1,7 +1,8 @@
-"""Other people's pods on the nodes of a simulation, their budgets, and whoever makes evicted ones again; below all faults.
+"""Other people's pods on the nodes of a simulation, their budgets, and whoever makes evicted ones again; below all
+faults.
 
-A scenario's `workloads` are replica sets, whose pods come back on a node that takes some, and single pods, one of each kind that a drain
-has to tell apart (INT-4, INT-5). Relies on `hand`; `world` runs it, and `drains` reads the kinds.
+A scenario's `workloads` are replica sets, whose pods come back on a node that takes some, and single pods, one of each
+kind that a drain has to tell apart (INT-4, INT-5). Relies on `hand`; `world` runs it, and `drains` reads the kinds.
 """
 
 import asyncio
@@ -100,7 +101,8 @@ class Workloads:
         self._hand.ask("DELETE", f"{BUDGETS}/{called}")
 
     def relent(self, since: float, *, restarts_clocks: bool) -> None:
-        """What people do in the end, `PATIENCE` after `since` and each minute from then on: take away what drains wait for.
+        """What people do in the end, `PATIENCE` after `since` and each minute from then on: take away what drains wait
+        for.
 
         A drain that ran out of time goes on when its pods go, or when its clock is started anew (INT-9).
         """

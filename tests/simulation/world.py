@@ -1,6 +1,8 @@
-"""Plays a scenario: one process's worth of cluster in virtual time, with the operator in it, and claims that see every write.
+"""Plays a scenario: one process's worth of cluster in virtual time, with the operator in it, and claims that see every
+write.
 
-`play(scenario)` gives a `Report`; it never raises for what the operator did wrong. Relied on by the tests, the command and `shrink`.
+`play(scenario)` gives a `Report`; it never raises for what the operator did wrong. Relied on by the tests, the command
+and `shrink`.
 """
 
 import asyncio
@@ -343,7 +345,9 @@ class World:
         self.follow(process)
 
     def follow(self, process: Process) -> None:
-        """Start the successor of a process that has ended, unless it has one: it may have been killed while it was to stop."""
+        """Start the successor of a process that has ended, unless it has one: it may have been killed while it was to
+        stop.
+        """
         if self.processes[process.replica] is process:
             self.start_operator(process.replica)
 
@@ -389,7 +393,10 @@ class World:
             self._complain(f"drain: by {request.user_agent}: {problem}")
 
     def _judge(self, request: ApiRequest) -> None:
-        """Trap 33: whoever writes work holds the lease, or nobody else does. And nobody asks for the same over and over."""
+        """Trap 33: whoever writes work holds the lease, or nobody else does.
+
+        And nobody asks for the same over and over.
+        """
         if request.method == "GET" or not request.user_agent.startswith("operator"):
             return
         if "leases" not in request.path.split("/"):

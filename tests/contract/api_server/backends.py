@@ -1,7 +1,8 @@
-"""The servers a claim is held against, behind one small interface: the embedded one in process and over HTTPS, and the real one.
+"""The servers a claim is held against, behind one small interface: the embedded one in process and over HTTPS, and the
+real one.
 
-The claims see requests and answers only. What a real cluster's controllers do by themselves (a budget's status, a namespace's service
-account) is waited for there and done by hand here: `settle_*`.
+The claims see requests and answers only. What a real cluster's controllers do by themselves (a budget's status, a
+namespace's service account) is waited for there and done by hand here: `settle_*`.
 """
 
 from __future__ import annotations

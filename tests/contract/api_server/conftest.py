@@ -1,4 +1,6 @@
-"""Every claim runs on the embedded server, in process and over HTTPS, and on a real API server (marker `control_plane`)."""
+"""Every claim runs on the embedded server, in process and over HTTPS, and on a real API server (marker
+`control_plane`).
+"""
 
 from __future__ import annotations
 

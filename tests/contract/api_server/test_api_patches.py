@@ -1,4 +1,7 @@
-"""Claims about patches as requests: preconditions, codes, subresources. What a patch does to an object is in `objects`."""
+"""Claims about patches as requests: preconditions, codes, subresources.
+
+What a patch does to an object is in `objects`.
+"""
 
 from __future__ import annotations
 

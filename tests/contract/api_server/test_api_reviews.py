@@ -1,4 +1,6 @@
-"""Claims about who asks and what they may do, and about what discovery says: what `kubectl auth` and `kubectl api-resources` read."""
+"""Claims about who asks and what they may do, and about what discovery says: what `kubectl auth` and
+`kubectl api-resources` read.
+"""
 
 from __future__ import annotations
 

@@ -355,7 +355,8 @@ async def test_a_pod_needs_its_service_account(api: Api) -> None:
     refused = await api.post(api.pods(), pod)
     assert (refused.status, refused.reason) == (403, "Forbidden")
     assert refused.message == (
-        f'pods "a" is forbidden: error looking up service account {api.namespace}/nobody: serviceaccount "nobody" not found'
+        f'pods "a" is forbidden: error looking up service account {api.namespace}/nobody: '
+        'serviceaccount "nobody" not found'
     )
 
 

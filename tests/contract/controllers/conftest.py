@@ -1,4 +1,6 @@
-"""One suite, two backends: the embedded API server with our controllers in virtual time, and a real control plane with its own."""
+"""One suite, two backends: the embedded API server with our controllers in virtual time, and a real control plane with
+its own.
+"""
 
 import functools
 import os

@@ -1,7 +1,8 @@
-"""Where a contract test of controllers plays: a namespace and nodes of its own on one of two backends, and what is seen there.
+"""Where a contract test of controllers plays: a namespace and nodes of its own on one of two backends, and what is seen
+there.
 
-On the embedded one time is virtual: an hour of back-off costs nothing. On the real one it is not, so that tests wait for what they expect
-and never longer.
+On the embedded one time is virtual: an hour of back-off costs nothing. On the real one it is not, so that tests wait
+for what they expect and never longer.
 """
 
 import asyncio

@@ -1,4 +1,6 @@
-"""How a contract test gets its place on a backend: inside the test, since virtual time begins with the test and not with its fixtures."""
+"""How a contract test gets its place on a backend: inside the test, since virtual time begins with the test and not
+with its fixtures.
+"""
 
 import contextlib
 import random

@@ -15,7 +15,9 @@ GHOST = {"metadata": {"name": "ghost", "uid": "00000000-0000-0000-0000-000000000
 
 
 async def noticed(place: Place) -> None:
-    """Return when the garbage collector knows the ConfigMaps that are there: it has taken away one that was made after them."""
+    """Return when the garbage collector knows the ConfigMaps that are there: it has taken away one that was made after
+    them.
+    """
     await place.config_map("canary", [owner(GHOST, "ConfigMap")])
     await place.gone(CONFIG_MAP, "canary")
 

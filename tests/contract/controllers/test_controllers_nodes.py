@@ -48,7 +48,9 @@ async def test_a_budget_counts_ready_pods_and_an_eviction_spends_it(place: Place
 
 @played
 async def test_max_unavailable_counts_what_the_controllers_want(place: Place) -> None:
-    """Each budget has pods of its own: where two choose one pod, kube-controller-manager tells only one of them of its changes."""
+    """Each budget has pods of its own: where two choose one pod, kube-controller-manager tells only one of them of its
+    changes.
+    """
     async with place.kubelets(":hang"):
         for name, bounds in (("most", {"maxUnavailable": 1}), ("share", {"minAvailable": "50%"})):
             await replicas(place, name)

@@ -1,4 +1,5 @@
-"""kubectl against two clusters at once, and what it said made comparable: names of moments, versions and luck are taken out.
+"""kubectl against two clusters at once, and what it said made comparable: names of moments, versions and luck are taken
+out.
 
 The real cluster is the run's control plane, the embedded one a process of its own; both have the same simulated nodes.
 """

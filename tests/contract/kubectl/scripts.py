@@ -1,7 +1,7 @@
 """What a person types, in order, by what it is about. Each line is run on both clusters and must say the same.
 
-A line is the arguments of kubectl, or, if `kubectl` is in it, a line of shell. `until:` before it: run until both say the same (what
-controllers do in their own time).
+A line is the arguments of kubectl, or, if `kubectl` is in it, a line of shell. `until:` before it: run until both say
+the same (what controllers do in their own time).
 """
 
 from typing import Final

@@ -1,7 +1,8 @@
 """A node's host on which the real agent runs what the real engine tells it.
 
-The host is a directory with the agent's flags, markers and history, and what the programs of its packages did, which are played here: each
-check fails unless its package is there as it should be. The agent is killed between any two programs, and the host boots under it.
+The host is a directory with the agent's flags, markers and history, and what the programs of its packages did, which
+are played here: each check fails unless its package is there as it should be. The agent is killed between any two
+programs, and the host boots under it.
 """
 
 import json
@@ -45,7 +46,9 @@ class Host:
 
     config: dict[str, dict[str, str]] = field(default_factory=dict)
     at: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
-    """When a package was installed (`install …`) or configured (`config …`), and when a service, `all` or the host was last restarted."""
+    """When a package was installed (`install …`) or configured (`config …`), and when a service, `all` or the host was
+    last restarted.
+    """
 
     programs: int = FOREVER
     """After how many the agent is killed, before it can say that the last one ended."""

@@ -1,7 +1,7 @@
 """A directory that plays the host, a package on it, and the agent run against both.
 
-Steps are small shell scripts; `note` is what one says to be remembered in the file `ran` of the copy directory. Nothing here needs
-root: steps run in the container, unless a test makes a userland for a chroot.
+Steps are small shell scripts; `note` is what one says to be remembered in the file `ran` of the copy directory. Nothing
+here needs root: steps run in the container, unless a test makes a userland for a chroot.
 """
 
 import base64
@@ -64,7 +64,9 @@ class Rig:
         root_files: Mapping[str, str] | None = None,
         **other: Any,
     ) -> None:
-        """Puts a package into the copy directory, as its init container does; a step that names no script gets one that notes its name."""
+        """Puts a package into the copy directory, as its init container does; a step that names no script gets one that
+        notes its name.
+        """
         shutil.rmtree(self.copy_dir, ignore_errors=True)
         self.configure(modes, name=name, version=version, **other)
         named = {step["path"]: f"note {step['path']}" for steps in modes.values() for step in steps if "path" in step}

@@ -149,7 +149,9 @@ def test_a_root_mount_that_is_not_there_is_told(rig: Rig) -> None:
 
 
 def test_an_image_that_was_built_with_the_version_before_in_it_is_told(rig: Rig) -> None:
-    """AGT-2, AGT-4: flags and history go by `config.json`, so a downgrade to it or from it would skip steps without a word."""
+    """AGT-2, AGT-4: flags and history go by `config.json`, so a downgrade to it or from it would skip steps without a
+    word.
+    """
     rig.package({"apply": [step("a")]})
     assert "package_version" not in rig.run("apply").err
     rig.environment["SKYHOOK_RESOURCE_ID"] = "uid-7_tuning_1.2.4"

@@ -132,7 +132,9 @@ def test_a_history_of_another_agent_is_gone_on_with(rig: Rig) -> None:
 
 
 def test_packages_of_one_image_each_have_their_own_previous_version(rig: Rig) -> None:
-    """AGT-7: they share the file, since `config.json` names them alike; one that is uninstalled or upgraded first changes nothing."""
+    """AGT-7: they share the file, since `config.json` names them alike; one that is uninstalled or upgraded first
+    changes nothing.
+    """
 
     def run(package: str, mode: str, version: str) -> list[str]:
         rig.environment["SKYHOOK_RESOURCE_ID"] = f"uid-7_{package}_{version}"

@@ -104,7 +104,9 @@ class History:
 
 @pytest.mark.parametrize("seed", range(6))
 def test_a_host_is_as_the_spec_says(seed: int, tmp_path: Path) -> None:
-    """AGT-4, AGT-5, AGT-7, CHG-2, CHG-6, CHG-7, CHG-9, INT-11, LIF-8: whatever was edited, killed and booted on the way."""
+    """AGT-4, AGT-5, AGT-7, CHG-2, CHG-6, CHG-7, CHG-9, INT-11, LIF-8: whatever was edited, killed and booted on the
+    way.
+    """
     history = History(seed, tmp_path)
     for _ in range(4):
         for _ in range(history.random.randint(1, 6)):

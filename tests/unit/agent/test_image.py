@@ -36,7 +36,10 @@ def agent(tmp_path: Path) -> Path:
 
 
 def test_a_packages_variables_stop_no_agent_and_reach_its_steps_whatever_their_names(rig: Rig, agent: Path) -> None:
-    """AGT-3: the container's environment, which has the package's `env` (CON-21). No shell can have a variable `tuning.profile`."""
+    """AGT-3: the container's environment, which has the package's `env` (CON-21).
+
+    No shell can have a variable `tuning.profile`.
+    """
     script = 'note "$1 $PATH ${LC_CTYPE-no locale}"'
     rig.package({"apply": [step("a", arguments=["env:tuning.profile"])]}, scripts={"a.sh": script})
     own = {

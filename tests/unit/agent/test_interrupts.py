@@ -56,7 +56,9 @@ def test_a_repeated_start_goes_on_after_the_last_finished_command(rig: Rig) -> N
 
 
 def test_an_interrupt_that_another_package_joined_starts_anew(rig: Rig) -> None:
-    """AGT-5, INT-10: the services are sorted, so that the third command is not what the marker of the third was written for."""
+    """AGT-5, INT-10: the services are sorted, so that the third command is not what the marker of the third was written
+    for.
+    """
     rig.host_program("systemctl", 'test "$2" != kubelet || exit 5')
     assert rig.interrupt("service_restart", "containerd", "kubelet").code == 1
     rig.host_program("systemctl", "exit 0")
@@ -152,8 +154,9 @@ def test_another_boot_id_completes_the_reboot(rig: Rig) -> None:
 
 @pytest.mark.parametrize("keeps", [False, True])
 def test_a_host_that_keeps_nothing_is_not_restarted_for_ever(rig: Rig, keeps: bool) -> None:
-    """AGT-5, RTR-6: its kubelet starts the interrupt again after the boot, and the marker is gone. Of a host that has its files no other
-    boot ID than that of the marker counts: what the operator knew may be old."""
+    """AGT-5, RTR-6: its kubelet starts the interrupt again after the boot, and the marker is gone. Of a host that has
+    its files no other boot ID than that of the marker counts: what the operator knew may be old.
+    """
     rig.environment["SKYHOOK_BOOT_ID"] = "first"
     rig.boot("first")
     rig.host_program("reboot", "exit 0")
@@ -194,7 +197,9 @@ def test_a_marker_that_has_no_boot_id_says_nothing_of_a_reboot(rig: Rig, content
 def test_of_two_agents_after_the_boot_the_slower_one_does_not_reboot_again(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """AGT-5, AGT-3a: Kubernetes may have made two pods for the Job; the other completes the reboot while this one looks."""
+    """AGT-5, AGT-3a: Kubernetes may have made two pods for the Job; the other completes the reboot while this one
+    looks.
+    """
     rig.boot("first")
     rig.host_program("reboot", "exit 0")
     rig.interrupt("node_restart")

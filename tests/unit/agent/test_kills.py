@@ -1,8 +1,8 @@
 """Killed at any write of a flag, a marker or the history, the agent goes on rightly when it is started again (AGT-8).
 
-Each case starts the agent in a process of its own, which kills itself with SIGKILL before its nth change of a directory, for every n
-there is; so the change before is done, and what it wrote for the next one lies there. Then it is started until it succeeds, as a Job
-does, and the host must look as it does when nothing was killed.
+Each case starts the agent in a process of its own, which kills itself with SIGKILL before its nth change of a
+directory, for every n there is; so the change before is done, and what it wrote for the next one lies there. Then it is
+started until it succeeds, as a Job does, and the host must look as it does when nothing was killed.
 """
 
 import os
@@ -112,7 +112,9 @@ def fresh(rig: Rig, tmp_path: Path) -> Callable[[str], None]:
 def test_a_mode_killed_at_any_change_ends_as_if_it_had_not_been(
     rig: Rig, fresh: Callable[[str], None], mode: str
 ) -> None:
-    """AGT-8, AGT-4, AGT-7: every flag is whole, a step that left one is not run again, the version before is not forgotten."""
+    """AGT-8, AGT-4, AGT-7: every flag is whole, a step that left one is not run again, the version before is not
+    forgotten.
+    """
     arguments = [mode, str(rig.root), COPY_DIR]
     rig.environment["SKYHOOK_AGENT_WRITE_LOGS"] = "false"
     fresh(mode)
@@ -182,7 +184,9 @@ def test_a_reboot_killed_at_any_change_happens_once(rig: Rig) -> None:
 
 @pytest.mark.usefixtures("chroot")
 def test_a_machine_that_goes_down_late_is_not_restarted_again(rig: Rig) -> None:
-    """AGT-8, AGT-5: a slow shutdown kills the agent, the kubelet starts it once more, and only then the machine goes down."""
+    """AGT-8, AGT-5: a slow shutdown kills the agent, the kubelet starts it once more, and only then the machine goes
+    down.
+    """
     rig.environment["SKYHOOK_AGENT_WRITE_LOGS"] = "false"
     rig.host_program("reboot", "kill -9 $PPID")
     arguments = ["interrupt", str(rig.root), COPY_DIR, data("node_restart")]

@@ -163,7 +163,9 @@ def test_whoever_is_asked_to_end_while_waiting_ends_at_once(rig: Rig, agents: Ag
 
 
 def test_another_package_and_an_interrupt_wait_for_nobody(rig: Rig, agents: Agents) -> None:
-    """A reboot must not be held up by a step; two packages may be made of one image, whose config.json names both alike."""
+    """A reboot must not be held up by a step; two packages may be made of one image, whose config.json names both
+    alike.
+    """
     rig.package({"apply": [step("a")]}, scripts={"a.sh": HELD})
     agents.start()
     until(lambda: rig.ran == ["begins"], "the step to begin")

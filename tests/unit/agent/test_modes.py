@@ -356,7 +356,9 @@ def test_an_apply_after_an_uninstall_that_was_cancelled_runs_every_step(rig: Rig
 
 
 def test_links_of_the_host_lead_to_the_host(rig: Rig) -> None:
-    """A directory that the host keeps elsewhere, by an absolute link, which a plain path would follow out of the host."""
+    """A directory that the host keeps elsewhere, by an absolute link, which a plain path would
+    follow out of the host.
+    """
     rig.package({"apply": [step("a")]}, root_files={"etc/demo.conf": "content"})
     for link, target in (("state", "/data/state"), ("logs", "/data/logs"), ("etc", "/data/../data/etc")):
         (rig.root / link).symlink_to(target)

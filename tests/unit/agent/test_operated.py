@@ -1,4 +1,5 @@
-"""The Jobs that the operator makes, played on a directory by the agent: what one passes the other understands (CON-17 to CON-21).
+"""The Jobs that the operator makes, played on a directory by the agent: what one passes the other understands (CON-17
+to CON-21).
 
 The pod's containers run one after the other as a kubelet would run them, with the directory in the place of `/root`.
 """

@@ -18,7 +18,9 @@ MINORS = (9, 10, 11, 12, 13)
 
 
 def interpreter(minor: int) -> str | None:
-    """A Python of that version, on the path or where pyenv keeps them; a shim may be there without what it stands for."""
+    """A Python of that version, on the path or where pyenv keeps them; a shim may be there without
+    what it stands for.
+    """
     found = [shutil.which(f"python3.{minor}")]
     if pyenv := shutil.which("pyenv"):
         versions = Path(subprocess.run([pyenv, "root"], capture_output=True, text=True, check=True).stdout.strip())

@@ -125,20 +125,21 @@ def test_every_map_of_status_is_one_field_for_field_management() -> None:
 def test_the_status_has_every_field_that_others_read() -> None:
     """CON-5."""
     assert set(schema_of(CRDS[0], "status")["properties"]) == {
-        "observedGeneration", "status", "nodeStatus", "nodeState", "conditions", "nodeBootIds", "nodePriority", "nodeOrder",
-        "nodeOrderOffset", "rollout", "configUpdates", "compartmentStatuses", "nodesInProgress", "completeNodes", "packageList",
-        "revision",
+        "observedGeneration", "status", "nodeStatus", "nodeState", "conditions", "nodeBootIds", "nodePriority",
+        "nodeOrder", "nodeOrderOffset", "rollout", "configUpdates", "compartmentStatuses", "nodesInProgress",
+        "completeNodes", "packageList", "revision",
     }  # fmt: skip
     assert set(schema_of(CRDS[0], "status.compartmentStatuses.*.batchState")["properties"]) == {
-        "currentBatch", "evaluated", "consecutiveFailures", "completedNodes", "failedNodes", "shouldStop", "lastBatchSize",
-        "lastBatchFailed",
+        "currentBatch", "evaluated", "consecutiveFailures", "completedNodes", "failedNodes", "shouldStop",
+        "lastBatchSize", "lastBatchFailed",
     }  # fmt: skip
     assert schema_of(CRDS[0], "status.conditions")["x-kubernetes-list-map-keys"] == ["type"]
 
 
 def test_the_api_server_fills_nothing_into_a_status_that_was_written() -> None:
-    """What the operator did not write would look like a change to it, and idle would not be silent. One that nobody has written says
-    that no generation was observed (ROL-24)."""
+    """What the operator did not write would look like a change to it, and idle would not be silent. One that nobody has
+    written says that no generation was observed (ROL-24).
+    """
     status = schema_of(CRDS[0], "status")
     assert status.pop("default") == {"observedGeneration": -1}
     assert not [each for each in every_schema(status) if "default" in each]

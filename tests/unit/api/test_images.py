@@ -1,4 +1,6 @@
-"""Image references (ADM-10): one sentence for each way to get them wrong, and the schema takes exactly what validation takes."""
+"""Image references (ADM-10): one sentence for each way to get them wrong, and the schema takes exactly what validation
+takes.
+"""
 
 import re
 

@@ -306,7 +306,9 @@ def test_a_number_where_text_is_wanted_says_to_quote_it(value: str) -> None:
 
 @pytest.mark.parametrize("name", ["int", "str", "float"])
 def test_a_package_or_key_named_like_a_type_is_blamed_alone(name: str) -> None:
-    """Pydantic ends the path of a union with such a name: the map around them is no culprit, and hides no other fault."""
+    """Pydantic ends the path of a union with such a name: the map around them is no culprit, and
+    hides no other fault.
+    """
     whole = {"version": "1.0.0", "image": "x/a"}
     raw = {
         "priority": "high",

@@ -58,10 +58,11 @@ def test_what_came_before_a_moment_is_left_out(log: Path) -> None:
 
 def result(name: str, **changes: Any) -> CaseResult:
     measured: dict[str, Any] = {
-        "wall_seconds": 10.0, "cpu_seconds": 5.0, "start_cpu_seconds": 1.0, "idle_seconds": 30.0, "idle_cpu_seconds": 0.2,
-        "peak_rss_mib": 80.0, "requests": {}, "idle_requests": {"update leases": 15, "watch nodes": 1}, "refused": {},
-        "servers_cpu_seconds": {}, "all_cpu_seconds": 13.0, "strangers": 0.0, "writes_per_node": 12.5, "late_writes": {},
-        "pod_statuses": 0, "calibration_ms": 1.0,
+        "wall_seconds": 10.0, "cpu_seconds": 5.0, "start_cpu_seconds": 1.0, "idle_seconds": 30.0,
+        "idle_cpu_seconds": 0.2, "peak_rss_mib": 80.0, "requests": {},
+        "idle_requests": {"update leases": 15, "watch nodes": 1}, "refused": {}, "servers_cpu_seconds": {},
+        "all_cpu_seconds": 13.0, "strangers": 0.0, "writes_per_node": 12.5, "late_writes": {}, "pod_statuses": 0,
+        "calibration_ms": 1.0,
     }  # fmt: skip
     floor = MeasuredFloor(
         wall_seconds=8.0,

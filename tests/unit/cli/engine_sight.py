@@ -1,4 +1,6 @@
-"""What `explain` sees of the engine tests' world: its objects as the API server would list them, in the stores of the plugin."""
+"""What `explain` sees of the engine tests' world: its objects as the API server would list them, in the stores of the
+plugin.
+"""
 
 from typing import Any
 

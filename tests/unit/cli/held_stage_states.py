@@ -1,4 +1,6 @@
-"""States in which a stage holds a node: its Job, its pod, its ConfigMaps, the old operator; registered like those of `held_states`."""
+"""States in which a stage holds a node: its Job, its pod, its ConfigMaps, the old operator; registered like those of
+`held_states`.
+"""
 
 from nodewright.api import keys
 from nodewright.model.node_state import Stage, State

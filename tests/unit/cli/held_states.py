@@ -1,4 +1,5 @@
-"""States in which something holds a node, made by the engine itself: batches, orders, drains, uninstalls, deletion, the spec.
+"""States in which something holds a node, made by the engine itself: batches, orders, drains, uninstalls, deletion, the
+spec.
 
 `STATES` has these and those of `held_stage_states`; `test_plugin_explain_states` asks `explain` about each.
 """

@@ -1,4 +1,6 @@
-"""`kubectl nodewright` in this process on an embedded API server: a command is a line, its result an exit code and two texts."""
+"""`kubectl nodewright` in this process on an embedded API server: a command is a line, its result an exit code and two
+texts.
+"""
 
 import contextlib
 import io

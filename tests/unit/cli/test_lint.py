@@ -171,7 +171,9 @@ def test_a_name_that_no_object_can_have_is_a_fault(file: Path, capsys: pytest.Ca
 def test_what_only_the_schema_refuses_is_told_once_and_at_its_field(
     field: str, said: str, file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """CLI-9: an unquoted `cpuRequest: 0.5` was answered with four lines, two of them about `<nil>` at the top of the file."""
+    """CLI-9: an unquoted `cpuRequest: 0.5` was answered with four lines, two of them about `<nil>` at the top of the
+    file.
+    """
     code, lines = linted(file, f"{GOOD}      {field}\n", capsys)
     assert code == 1
     assert len(lines) == 1
@@ -183,7 +185,9 @@ def test_what_only_the_schema_refuses_is_told_once_and_at_its_field(
 def test_labels_and_annotations_that_no_object_can_have_are_faults(
     kind: str, file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """CLI-9: the API server refuses them whatever the kind; in the prefix of an annotation's key it takes upper case."""
+    """CLI-9: the API server refuses them whatever the kind; in the prefix of an annotation's key it
+    takes upper case.
+    """
     metadata = {
         "name": "slow",
         "labels": {"a b": "c", "team": "x y"},

@@ -71,7 +71,8 @@ def test_an_api_server_that_is_away_ends_nothing_and_sigterm_ends_it_cleanly(tmp
     # CON-26: back to standby and on from there; exit code 0 after a clean stop
     kubeconfig = tmp_path / "kubeconfig"
     kubeconfig.write_text(
-        "{apiVersion: v1, kind: Config, current-context: c, clusters: [{name: c, cluster: {server: 'https://127.0.0.1:1'}}],"
+        "{apiVersion: v1, kind: Config, current-context: c, clusters: [{name: c, cluster: {server: "
+        "'https://127.0.0.1:1'}}],"
         " users: [{name: c, user: {token: t}}], contexts: [{name: c, context: {cluster: c, user: c}}]}"
     )
     environment = {

@@ -203,7 +203,9 @@ def test_scalars_and_keys_mean_what_they_mean_to_kubectl(file: Path, entry: str,
     ],
 )
 def test_tabs_and_merges_are_read_as_by_kubectl(text: str, value: object) -> None:
-    """CLI-13: as `kubectl annotate --local` shows; a tab before a comment made a manifest that it applies `not YAML`."""
+    """CLI-13: as `kubectl annotate --local` shows; a tab before a comment made a manifest that it
+    applies `not YAML`.
+    """
     loader = kubectl_yaml.Loader(text)
     assert loader.check_node()
     assert loader.construct_document(loader.get_node()) == value

@@ -1,4 +1,6 @@
-"""`explain` (CLI-10): exactly one right reason for each node that is not complete, since when, what releases it, what to type."""
+"""`explain` (CLI-10): exactly one right reason for each node that is not complete, since when, what releases it, what
+to type.
+"""
 
 import contextlib
 import re
@@ -369,8 +371,9 @@ def event(world: World, reason: str, note: str, *, ago: float, regarding: str = 
     said = (datetime.now(UTC) - timedelta(seconds=ago)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
     world.load(
         {
-            "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": {"name": f"demo.{ago}", "namespace": "default"},
-            "eventTime": said, "reportingController": "nodewright", "reportingInstance": "operator-1", "action": "Reconcile",
+            "apiVersion": "events.k8s.io/v1", "kind": "Event",
+            "metadata": {"name": f"demo.{ago}", "namespace": "default"}, "eventTime": said,
+            "reportingController": "nodewright", "reportingInstance": "operator-1", "action": "Reconcile",
             "reason": reason, "type": "Warning", "note": note,
             "regarding": {"apiVersion": keys.API_VERSION if kind == "NodeWright" else "v1", "kind": kind, "name": name},
         }
@@ -379,7 +382,9 @@ def event(world: World, reason: str, note: str, *, ago: float, regarding: str = 
 
 @pytest.mark.parametrize("hidden", ["nodes", "nodewrights", "deploymentpolicies"])
 def test_who_may_not_see_what_it_depends_on_is_told_so(demo: World, hidden: str) -> None:
-    """CLI-1: without the right to see nodes it said that no node matches, and without that to see NodeWrights that there is none"""
+    """CLI-1: without the right to see nodes it said that no node matches, and without that to see NodeWrights that
+    there is none
+    """
     demo.node("gpu-0")
     demo.cr()
     demo.forbidden = {hidden}

@@ -1,6 +1,7 @@
 """Every state that can hold a node, made by the engine itself, and the one reason that `explain` gives for it (CLI-10).
 
-Each row is a state and what `explain` says of node n1: code, a part of the text, who releases it, and the command to type.
+Each row is a state and what `explain` says of node n1: code, a part of the text, who releases it, and the command to
+type.
 """
 
 import re

@@ -1,4 +1,6 @@
-"""Pause, resume, disable, enable (CLI-4), and what holds for every write: asked for, dry, with preconditions (CLI-8)."""
+"""Pause, resume, disable, enable (CLI-4), and what holds for every write: asked for, dry, with
+preconditions (CLI-8).
+"""
 
 import pytest
 

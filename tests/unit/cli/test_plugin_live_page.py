@@ -1,4 +1,6 @@
-"""`watch NAME --web` (CLI-12): the report's page on the loopback, with the data of the moment, until the command ends."""
+"""`watch NAME --web` (CLI-12): the report's page on the loopback, with the data of the moment,
+until the command ends.
+"""
 
 import asyncio
 import json

@@ -1,4 +1,6 @@
-"""`migrate check`, `status`, `rollback-check` (MIG-1 to MIG-5): what they say, their exit codes, and that they write nothing."""
+"""`migrate check`, `status`, `rollback-check` (MIG-1 to MIG-5): what they say, their exit codes, and that they write
+nothing.
+"""
 
 from typing import Any
 
@@ -307,7 +309,9 @@ def test_check_says_what_is_lost_with_a_skyhook_that_is_in_deletion(world: World
     ],
 )
 def test_node_state_is_not_edited_before_it_was_taken_over(world: World, order: str) -> None:
-    """MIG-4, CHG-14: a reset was undone by the takeover, and an added entry kept the old ones from being copied, so all else ran again."""
+    """MIG-4, CHG-14: a reset was undone by the takeover, and an added entry kept the old ones from being copied, so all
+    else ran again.
+    """
     old_node(world, "n1")
     mirrored(world, adopted=False)
     done = world.run(f"{order} -y")

@@ -200,15 +200,16 @@ def test_a_reset_tells_packages_that_run_again_from_those_that_do_not(world: Wor
     assert told.endswith("; all other packages run again")
 
 
-# --- what a script leaves empty, or passes on ----------------------------------------------------------------------------
+# --- what a script leaves empty, or passes on -------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
     "line",
     [
         "reset demo --package '' -y", "reset demo --package :1.0.0 -y", "reset demo --package tuning: -y",
-        "node reset '' --nodewright demo -y", "node reset gpu-0 '' --nodewright demo -y", "node ignore ''", "node ignore ,",
-        "package rerun tuning --nodewright demo --node '' -y", "update-state demo tuning 1.0.0 config complete --node '' -y",
+        "node reset '' --nodewright demo -y", "node reset gpu-0 '' --nodewright demo -y", "node ignore ''",
+        "node ignore ,", "package rerun tuning --nodewright demo --node '' -y",
+        "update-state demo tuning 1.0.0 config complete --node '' -y",
     ],
 )  # fmt: skip
 def test_an_empty_word_is_wrong_usage_and_never_means_all(demo: World, line: str) -> None:

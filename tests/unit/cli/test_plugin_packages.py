@@ -40,7 +40,7 @@ def job(name: str, node: str, stage: str, run: str) -> dict[str, Any]:
     }
 
 
-# --- package status ------------------------------------------------------------------------------------------------------
+# --- package status ---------------------------------------------------------------------------------------------------
 
 
 def test_status_shows_stage_state_and_restarts_on_each_node(demo: World) -> None:
@@ -113,7 +113,7 @@ def test_of_malformed_node_state_nothing_counts_as_done(demo: World) -> None:
     assert (rows["gpu-3"], rows["gpu-0"]) == ("0/1", "1/1")
 
 
-# --- package logs --------------------------------------------------------------------------------------------------------
+# --- package logs -----------------------------------------------------------------------------------------------------
 
 
 def test_last_lines_that_a_job_keeps_are_those_of_the_package_and_its_group(demo: World) -> None:
@@ -187,7 +187,9 @@ def test_a_log_whose_kubelet_is_away_is_told_with_the_node_and_where_else_to_loo
 
 
 def test_last_lines_of_a_failed_interrupt_come_before_the_log_of_an_earlier_stage(demo: World) -> None:
-    """CLI-6: the last attempt speaks. An interrupt's pod goes when it fails for good, that of `config` stays for its Job's TTL."""
+    """CLI-6: the last attempt speaks. An interrupt's pod goes when it fails for good, that of `config` stays for its
+    Job's TTL.
+    """
     config, failed = job("config-gpu-1", "gpu-1", "config", "r1"), job("interrupt-gpu-1", "gpu-1", "interrupt", "r2")
     for each in (config, failed):
         each["metadata"]["annotations"][keys.ANNOTATION_PACKAGE] = '{"name":"tuning"}'
@@ -221,7 +223,7 @@ def test_following_ends_when_the_stage_has_failed_for_good(demo: World) -> None:
     assert demo.run("package logs tuning --nodewright demo --follow").code == 0
 
 
-# --- package rerun -------------------------------------------------------------------------------------------------------
+# --- package rerun ----------------------------------------------------------------------------------------------------
 
 
 def test_rerun_removes_the_entry_and_keeps_the_others(demo: World) -> None:
@@ -296,7 +298,7 @@ def test_rerun_needs_a_node(demo: World) -> None:
     assert demo.run("package rerun tuning --nodewright demo -y").code == 2
 
 
-# --- reset ---------------------------------------------------------------------------------------------------------------
+# --- reset ------------------------------------------------------------------------------------------------------------
 
 STATUS: dict[str, Any] = {
     "observedGeneration": 1,
@@ -412,7 +414,9 @@ def test_batches_are_reset_of_all_nodewrights_that_name_a_policy(stopped: World)
 
 
 def test_a_policy_is_named_as_kubectl_prints_it(stopped: World) -> None:
-    """CLI-7: kubectl get dp -o name | xargs -n1 kubectl nodewright dp reset -y; a NodeWright of that name is not meant"""
+    """CLI-7: kubectl get dp -o name | xargs -n1 kubectl nodewright dp reset -y; a NodeWright of
+    that name is not meant
+    """
     policy = {"apiVersion": keys.API_VERSION, "kind": "DeploymentPolicy", "metadata": {"name": "demo"}}
     stopped.load(policy | {"spec": {"default": {"budget": {"count": 1}}}})
     stopped.cr("second", deploymentPolicy="demo", status=STATUS)
@@ -435,7 +439,7 @@ def test_a_status_that_moved_meanwhile_is_read_again(stopped: World) -> None:
     assert stopped.cr_now()["status"]["rollout"] == 9
 
 
-# --- update-state --------------------------------------------------------------------------------------------------------
+# --- update-state -----------------------------------------------------------------------------------------------------
 
 
 def test_update_state_writes_stage_and_state_where_there_is_an_entry(demo: World) -> None:

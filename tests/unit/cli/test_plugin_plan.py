@@ -1,4 +1,6 @@
-"""`plan -f` (CLI-11): batches as the operator would pick them, merged interrupts, held config, what admission would say."""
+"""`plan -f` (CLI-11): batches as the operator would pick them, merged interrupts, held config, what admission would
+say.
+"""
 
 import json
 from pathlib import Path
@@ -116,7 +118,9 @@ def test_what_admission_would_say_is_told_with_its_line(planner: Planner) -> Non
 
 
 def test_what_admission_would_say_of_it_on_this_cluster_is_told_too(planner: Planner) -> None:
-    """CLI-11, ADM-2, ADM-18, ADM-20: the webhook's own words, about policies that are not there and packages that may not go yet."""
+    """CLI-11, ADM-2, ADM-18, ADM-20: the webhook's own words, about policies that are not there and packages that may
+    not go yet.
+    """
     removable = {"version": "1.0.0", "image": "ghcr.io/x/tuning", "uninstall": {"enabled": True}}
     planner.world.cr(packages={"tuning": removable})
     planner.world.patch(
@@ -218,7 +222,9 @@ def test_names_go_on_below_each_other_where_the_terminal_ends(
 
 
 def test_in_the_middle_of_a_rollout_each_node_is_planned_once(planner: Planner) -> None:
-    """CLI-11: neither the Jobs that run nor the configuration that is mounted make a node that is imagined complete work again."""
+    """CLI-11: neither the Jobs that run nor the configuration that is mounted make a node that is imagined complete
+    work again.
+    """
     package = {"version": "1.0.0", "image": "ghcr.io/x/tuning", "configMap": {"a": "1"}}
     spec: dict[str, Any] = {"interruptionBudget": {"count": 2}, "packages": {"tuning": package}}
     planner.world.cr(status={"rollout": 1, "packageList": "tuning:1.0.0"}, **spec)
@@ -233,7 +239,8 @@ def test_in_the_middle_of_a_rollout_each_node_is_planned_once(planner: Planner) 
     planner.world.load({
         "apiVersion": "v1", "kind": "ConfigMap", "data": {"a": "1"},
         "metadata": {
-            "name": configmap, "namespace": NAMESPACE, "labels": labels, "ownerReferences": [owner | {"controller": True}],
+            "name": configmap, "namespace": NAMESPACE, "labels": labels,
+            "ownerReferences": [owner | {"controller": True}],
             "annotations": {keys.ANNOTATION_PACKAGE_NAME: "tuning", keys.ANNOTATION_PACKAGE_VERSION: "1.0.0"},
         },
     })  # fmt: skip
@@ -325,7 +332,9 @@ def test_another_configuration_waits_for_the_nodes_that_have_not_the_package_yet
 
 
 def test_a_new_version_in_the_middle_of_a_rollout_begins_with_the_nodes_at_work(planner: Planner) -> None:
-    """CLI-11, ROL-15: they go on in the first batch of the new rollout; their old numbers are not those of its batches."""
+    """CLI-11, ROL-15: they go on in the first batch of the new rollout; their old numbers are not
+    those of its batches.
+    """
     planner.world.cr(status={"rollout": 1, "packageList": "tuning:1.0.0"}, interruptionBudget={"count": 2})
     for number, (batch, state) in enumerate([(1, "complete"), (1, "complete"), (2, "in_progress")]):
         over = {"completed": True} if state == "complete" else {}

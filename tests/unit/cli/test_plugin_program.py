@@ -1,4 +1,6 @@
-"""The plugin as a program: help with examples, start-up, where the operator is, what the cluster serves (CLI-1 to CLI-3, CLI-14)."""
+"""The plugin as a program: help with examples, start-up, where the operator is, what the cluster serves (CLI-1 to
+CLI-3, CLI-14).
+"""
 
 import json
 import os
@@ -161,7 +163,9 @@ def processor_seconds(*arguments: str) -> float:
 
 @pytest.mark.parametrize("line", [["--help"], ["version", "--client-only"], ["pause", "--help"]])
 def test_a_command_starts_in_a_third_of_a_second(line: list[str]) -> None:
-    """Imports are lazy. Measured beside some of Python's own, since whatever else runs on the machine slows both down."""
+    """Imports are lazy. Measured beside some of Python's own, since whatever else runs on the
+    machine slows both down.
+    """
     pairs = [
         (processor_seconds("from nodewright.cli.main import plugin; plugin()", *line), processor_seconds(YARDSTICK))
         for _ in range(5)
@@ -190,7 +194,7 @@ def test_the_programs_and_the_krew_manifest_have_the_names_that_kubectl_looks_fo
         assert {each["from"] for each in platform["files"]} >= {"kubectl-nodewright", "kubectl_complete-nodewright"}
 
 
-# --- where the operator is (CLI-2) -------------------------------------------------------------------------------------
+# --- where the operator is (CLI-2) ------------------------------------------------------------------------------------
 
 
 def lease(world: World, namespace: str) -> None:
@@ -233,7 +237,7 @@ def test_a_namespace_that_is_said_is_not_searched_for(world: World) -> None:
     assert not [each for each in world.requests if "leases" in each]
 
 
-# --- what the cluster serves (CLI-2) -------------------------------------------------------------------------------------
+# --- what the cluster serves (CLI-2) ----------------------------------------------------------------------------------
 
 
 def without_our_kinds(world: World) -> None:
@@ -242,8 +246,9 @@ def without_our_kinds(world: World) -> None:
 
 
 LINES = [
-    "pause demo -y", "node list --nodewright demo", "node status", "node ignore gpu-0", "package status p --nodewright demo",
-    "package logs p --nodewright demo", "reset demo -y", "dp reset demo -y", "update-state demo p 1.0.0 config complete", "version",
+    "pause demo -y", "node list --nodewright demo", "node status", "node ignore gpu-0",
+    "package status p --nodewright demo", "package logs p --nodewright demo", "reset demo -y", "dp reset demo -y",
+    "update-state demo p 1.0.0 config complete", "version",
 ]  # fmt: skip
 
 
@@ -278,7 +283,7 @@ def test_a_cluster_without_nodewright_is_told(world: World) -> None:
     assert (stopped.code, "kubectl apply -k deploy" in stopped.err) == (1, True)
 
 
-# --- version -----------------------------------------------------------------------------------------------------------
+# --- version ----------------------------------------------------------------------------------------------------------
 
 
 def test_version_tells_of_client_operator_and_cluster(world: World) -> None:
@@ -320,7 +325,7 @@ def test_version_needs_no_rights(world: World) -> None:
     assert "operator: unknown (namespace nodewright)\nkubernetes: v1." in told.out
 
 
-# --- a real connection ---------------------------------------------------------------------------------------------------
+# --- a real connection ------------------------------------------------------------------------------------------------
 
 
 def program(*arguments: str, **environment: str) -> "subprocess.CompletedProcess[str]":

@@ -1,4 +1,6 @@
-"""`plan -f FILE --simulate` (CLI-11): the plan, played on a copy of the cluster's nodes, pods, budgets and other objects."""
+"""`plan -f FILE --simulate` (CLI-11): the plan, played on a copy of the cluster's nodes, pods, budgets and other
+objects.
+"""
 
 import gc
 import json

@@ -1,4 +1,6 @@
-"""`report NAME` (CLI-12a): the page of a real rollout, made of picks, retained Jobs and pods, and what the engine says now."""
+"""`report NAME` (CLI-12a): the page of a real rollout, made of picks, retained Jobs and pods, and what the engine says
+now.
+"""
 
 import json
 import re

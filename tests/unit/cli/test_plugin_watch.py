@@ -89,7 +89,9 @@ def test_the_estimate_follows_the_last_quarter_of_an_hour_and_begins_anew_with_a
 
 
 def test_the_estimate_is_right_within_a_quarter_after_a_fifth_of_a_rollout() -> None:
-    """CLI-12: nodes come in batches of ten every five minutes, those of a batch within half a minute; one begins to watch at any time."""
+    """CLI-12: nodes come in batches of ten every five minutes, those of a batch within half a minute; one begins to
+    watch at any time.
+    """
 
     def complete(now: float) -> int:
         batch, since = divmod(now, 300)

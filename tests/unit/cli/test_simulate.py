@@ -1,4 +1,6 @@
-"""`nodewright simulate` from end to end on small rollouts: exit codes, what it says, and that a seed gives the same again (CLI-13)."""
+"""`nodewright simulate` from end to end on small rollouts: exit codes, what it says, and that a seed gives the same
+again (CLI-13).
+"""
 
 import fcntl
 import json

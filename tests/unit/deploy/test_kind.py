@@ -1,4 +1,6 @@
-"""`nox -s kind` as far as it goes without Docker: its commands, by programs that stand in; and the line that says what is missing."""
+"""`nox -s kind` as far as it goes without Docker: its commands, by programs that stand in; and the line that says what
+is missing.
+"""
 
 import os
 import re

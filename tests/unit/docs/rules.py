@@ -1,7 +1,7 @@
 """The ids that sources, tests and docs cite, and where they are defined: rules, traps, cases, invariants.
 
-A rule is defined in `docs/spec`, a trap in `docs/design/traps.md`, a case or an invariant in `docs/design/cases.md`. Relied on
-by `test_docs_rules`.
+A rule is defined in `docs/spec`, a trap in `docs/design/traps.md`, a case or an invariant in `docs/design/cases.md`.
+Relied on by `test_docs_rules`.
 """
 
 import re

@@ -62,7 +62,9 @@ def test_whoever_installs_waits_for_the_operator_before_the_first_nodewright(pat
 
 
 def test_the_chart_has_the_manifests_that_kustomize_applies() -> None:
-    """Helm reads nothing outside the chart, and a link would not outlive every way a checkout travels; `nox -s manifests` copies them."""
+    """Helm reads nothing outside the chart, and a link would not outlive every way a checkout travels;
+    `nox -s manifests` copies them.
+    """
     copies = sorted(path for path in (ROOT / "deploy/chart/files").rglob("*") if path.is_file())
     assert {path.parent.name for path in copies} == {"crds", "cluster", "monitoring", "operator"}
     for path in copies:

@@ -1,4 +1,6 @@
-"""The words of the docs are the program's: settings with their defaults, statuses, conditions, reasons, events, metrics."""
+"""The words of the docs are the program's: settings with their defaults, statuses, conditions, reasons, events,
+metrics.
+"""
 
 import re
 from typing import Any

@@ -84,7 +84,7 @@ class Cluster(Machines):
         for name in names:
             self.add_node(name)
 
-    # --- what people do -----------------------------------------------------------------------------------------------------
+    # --- what people do -----------------------------------------------------------------------------------------------
 
     def add_node(self, name: str, *, taints: Iterable[tuple[str, str]] = (), **labels: str) -> None:
         """A node as the kubelet registers it, with a UID of its own."""
@@ -121,7 +121,9 @@ class Cluster(Machines):
         )
 
     def cr(self, name: str = CR_NAME, *, settled: bool = True, **fields: Any) -> CR:
-        """Create the CR or edit its spec; `settled` writes the status of an earlier pass, so that the first pick need not wait for it."""
+        """Create the CR or edit its spec; `settled` writes the status of an earlier pass, so that the first pick need
+        not wait for it.
+        """
         spec = spec_of(**fields)
         faults = tuple(validate_nodewright(spec))
         old = self.crs.get(name)
@@ -189,7 +191,7 @@ class Cluster(Machines):
         else:
             self.set_state(node, {k: v for k, v in self.state(node, cr).items() if k != entry}, cr)
 
-    # --- what is there ------------------------------------------------------------------------------------------------------
+    # --- what is there ------------------------------------------------------------------------------------------------
 
     def state(self, node: str, cr: str = CR_NAME) -> dict[str, Entry]:
         """Node state, which must be readable."""
@@ -287,7 +289,10 @@ class Cluster(Machines):
     def add_pod(
         self, node: str, name: str, *, owner: str = "ReplicaSet", namespace: str = "default", **fields: Any
     ) -> None:
-        """Somebody's pod on the node; `owner` empty for none. `fields` are those of `WorkloadPodSpec`, `labels`, `annotations`, `phase`."""
+        """Somebody's pod on the node; `owner` empty for none.
+
+        `fields` are those of `WorkloadPodSpec`, `labels`, `annotations`, `phase`.
+        """
         owners = (OwnerReference(kind=owner, name="x", uid="x", controller=True),) if owner else ()
         meta = ObjectMeta(
             name=name,

@@ -1,5 +1,5 @@
-"""Random lives of two or three NodeWrights on the same nodes, by a DeploymentPolicy with compartments: how many may be at work in each,
-what a stop holds and says, whose turn it is, whose cordon (ROL-6 to ROL-17, INT-3, INT-11).
+"""Random lives of two or three NodeWrights on the same nodes, by a DeploymentPolicy with compartments: how many may be
+at work in each, what a stop holds and says, whose turn it is, whose cordon (ROL-6 to ROL-17, INT-3, INT-11).
 """
 
 from collections.abc import Callable, Mapping
@@ -64,10 +64,12 @@ class Fleet(Life):
     def _write_spec(self, cr: str, index: int) -> None:
         super()._write_spec(cr, self.ranks.get(cr, index))
 
-    # --- moves --------------------------------------------------------------------------------------------------------------
+    # --- moves --------------------------------------------------------------------------------------------------------
 
     def moves(self) -> list[tuple[int, Callable[[], None]]]:
-        """Those of every life, more failures, and what people do to batches and to the order; batches need time to end."""
+        """Those of every life, more failures, and what people do to batches and to the order;
+        batches need time to end.
+        """
         return [
             *super().moves(),
             (60, self._round),
@@ -121,7 +123,7 @@ class Fleet(Life):
             elif not before[name].spec.unschedulable and not owned:
                 self.theirs.add(node.metadata.uid)
 
-    # --- what must hold -----------------------------------------------------------------------------------------------------
+    # --- what must hold -----------------------------------------------------------------------------------------------
 
     def check(self) -> None:
         """No node is cordoned by nobody, and nobody's cordon is taken away (INT-3)."""
@@ -160,7 +162,9 @@ class Fleet(Life):
         return written
 
     def _holds(self, cr: str, node: str) -> bool:
-        """Whether the NodeWright has a Job or a cordon there: such a node is taken in, whatever the batch admits (ROL-13)."""
+        """Whether the NodeWright has a Job or a cordon there: such a node is taken in, whatever the batch admits
+        (ROL-13).
+        """
         if keys.cordon_key(cr) in self.world.nodes[node].metadata.annotations:
             return True
         place = {keys.LABEL_NAME: cr, keys.LABEL_NODE: node}.items()
@@ -237,7 +241,9 @@ class Fleet(Life):
         begun: set[str],
         picks: Mapping[str, Pick | None],
     ) -> None:
-        """A compartment that stopped picks nobody until its batch state is reset, and names what failed (ROL-11, ROL-23)."""
+        """A compartment that stopped picks nobody until its batch state is reset, and names what failed (ROL-11,
+        ROL-23).
+        """
         if self.policy is None or not self.world.policies:
             return
         conditions = {c["type"]: c for c in status["conditions"]}
@@ -264,7 +270,9 @@ class Fleet(Life):
                     assert node in told["message"] or "failed nodes" in told["message"], (node, told)
 
     def _keeps_its_turn(self, cr: str, plan: Plan) -> None:
-        """Nothing starts before an earlier NodeWright is complete there, nor beside another's interrupt (ROL-17, INT-11)."""
+        """Nothing starts before an earlier NodeWright is complete there, nor beside another's interrupt (ROL-17,
+        INT-11).
+        """
         world = self.world
         own = world.crs[cr]
         earlier = [c for c in world.crs.values() if sort_key(c) < sort_key(own) and not is_disabled(c)]

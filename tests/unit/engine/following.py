@@ -1,4 +1,6 @@
-"""What tests of interrupts and uninstalls ask of a world: what started, whose cordon it is, and to go on until something runs."""
+"""What tests of interrupts and uninstalls ask of a world: what started, whose cordon it is, and to go on until
+something runs.
+"""
 
 from collections.abc import Mapping
 from typing import Any

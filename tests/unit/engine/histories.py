@@ -1,7 +1,8 @@
 """Random histories of a cluster: people, kubelets and crashes at any moment, and what must hold all along
 (invariants 1 to 5, 7).
 
-A `History` is made from a seed, takes steps, checks after each one, and at the end mends everything and expects completion and silence.
+A `History` is made from a seed, takes steps, checks after each one, and at the end mends everything and expects
+completion and silence.
 """
 
 import random
@@ -28,7 +29,9 @@ FOREIGN = {"example.com/owner": "somebody", "example.com/nodeState_tuning": "{}"
 
 
 class History:
-    """One run of a cluster under a seed. `wild` allows what may rightly exceed the budget for a moment (ROL-2, ROL-13)."""
+    """One run of a cluster under a seed. `wild` allows what may rightly exceed the budget for a
+    moment (ROL-2, ROL-13).
+    """
 
     def __init__(
         self, seed: int, *, wild: bool, crs: tuple[str, ...] = ("tuning",), settings: PlanSettings = SETTINGS
@@ -53,7 +56,9 @@ class History:
         self._rewrite()
 
     def _draw_policy(self) -> dict[str, Any]:
-        """Up to two compartments and the default, each with a strategy or none; where budgets are held strictly, of one size."""
+        """Up to two compartments and the default, each with a strategy or none; where budgets are held strictly, of one
+        size.
+        """
         rnd = self.random
         limits = {
             "initialBatch": rnd.randint(1, 2),
@@ -105,7 +110,7 @@ class History:
         """What a NodeWright of the history has for itself."""
         return {"nodeSelectors": {"matchLabels": {"pool": "a"}}}
 
-    # --- moves --------------------------------------------------------------------------------------------------------------
+    # --- moves --------------------------------------------------------------------------------------------------------
 
     def step(self) -> None:
         """One random thing happens, then everything is checked."""
@@ -173,7 +178,9 @@ class History:
         return written
 
     def _lagging_pass(self) -> None:
-        """A pass that sees the nodes as they were some steps ago: its patches are refused wherever that matters (CON-11)."""
+        """A pass that sees the nodes as they were some steps ago: its patches are refused wherever that matters
+        (CON-11).
+        """
         cr = self.random.choice(self.crs)
         plan = self.world.engine.plan(
             replace(self.world.snapshot(cr), nodes=self.random.choice(self.pictures), journal=None), self.world.now
@@ -356,7 +363,7 @@ class History:
     def _node(self) -> str | None:
         return self.random.choice(sorted(self.world.nodes)) if self.world.nodes else None
 
-    # --- what must hold -----------------------------------------------------------------------------------------------------
+    # --- what must hold -----------------------------------------------------------------------------------------------
 
     def check(self) -> None:
         """The invariants, at this moment."""
@@ -426,7 +433,7 @@ class History:
     def _is_complete(self, _cr: str, entry: Entry) -> bool:
         return entry.at(Stage.CONFIG, State.COMPLETE)
 
-    # --- the end ------------------------------------------------------------------------------------------------------------
+    # --- the end ------------------------------------------------------------------------------------------------------
 
     def mend(self) -> None:
         """People set everything right; then the rollout must end, and end in silence (invariants 3 and 9)."""
@@ -464,14 +471,18 @@ class History:
                 self.world.delete_job(job.metadata.name)
 
     def _stopped(self) -> None:
-        """A compartment that stopped is reset, as `deployment-policy reset` does, and again: the failures are mended one by one."""
+        """A compartment that stopped is reset, as `deployment-policy reset` does, and again: the failures are mended
+        one by one.
+        """
         for cr in self.crs:
             states = self.world.compartments(cr).values()
             if any(status["batchState"]["shouldStop"] for status in states):
                 self.world.publish(cr, rollout=None, compartmentStatuses=None)
 
     def _counted(self, cr: str) -> None:
-        """Every node is in exactly one compartment of the policy, and none is left of an earlier one (ROL-6, ROL-12)."""
+        """Every node is in exactly one compartment of the policy, and none is left of an earlier
+        one (ROL-6, ROL-12).
+        """
         names = {"__default__"} | {c["name"] for c in (self.policy or {}).get("compartments", ())}
         statuses = self.world.compartments(cr)
         assert set(statuses) == names

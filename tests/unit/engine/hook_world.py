@@ -11,7 +11,10 @@ DENY, FAIL, HANG = (Verdict.DENIED, "in use; try later"), (Verdict.UNKNOWN, "HTT
 
 
 class WithHooks:
-    """Mixin for a World. `script` has the reply by node, "" for a batch; all others allow. Replies come after a plan."""
+    """Mixin for a World. `script` has the reply by node, "" for a batch; all others allow.
+
+    Replies come after a plan.
+    """
 
     def __init__(self, *names, **more):
         self.script, self.replies, self.asked = {}, {}, []

@@ -17,7 +17,9 @@ from tests.unit.engine.lives import Life
 
 @dataclass(slots=True)
 class Host:
-    """What a host has of a package: the label of the version that was applied to its end, and the data that was configured to the end."""
+    """What a host has of a package: the label of the version that was applied to its end, and the data that was
+    configured to the end.
+    """
 
     there: bool = False
     installed: str = ""

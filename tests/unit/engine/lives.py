@@ -1,5 +1,5 @@
-"""Random histories with what else a package and a node may have: interrupts, drains, configurations, uninstalls, reboots, the
-runtime-required taint; and at the end a deletion that leaves nothing (invariants 1 to 5, 7, CHG-11).
+"""Random histories with what else a package and a node may have: interrupts, drains, configurations, uninstalls,
+reboots, the runtime-required taint; and at the end a deletion that leaves nothing (invariants 1 to 5, 7, CHG-11).
 """
 
 from collections.abc import Callable
@@ -56,7 +56,7 @@ class Life(History):
             self.options["sequencing"] = "all"
         self._rewrite()
 
-    # --- specs --------------------------------------------------------------------------------------------------------------
+    # --- specs --------------------------------------------------------------------------------------------------------
 
     def _draw_extras(self) -> dict[str, Any]:
         rnd = self.random
@@ -118,7 +118,7 @@ class Life(History):
         nodes = self.world.nodes
         return not list(update_faults(self.spec(cr), spec, holders(cr, nodes.values()), nodes))
 
-    # --- moves --------------------------------------------------------------------------------------------------------------
+    # --- moves --------------------------------------------------------------------------------------------------------
 
     def moves(self) -> list[tuple[int, Callable[[], None]]]:
         """Those of every history, and what concerns features that it has not."""
@@ -225,7 +225,9 @@ class Life(History):
             self.world.drop(self.random.choice(sorted(kept)))
 
     def _made_anew(self) -> None:
-        """Somebody takes the finalizer off a NodeWright, and creates it again: what it did stays on the nodes (CHG-13)."""
+        """Somebody takes the finalizer off a NodeWright, and creates it again: what it did stays on
+        the nodes (CHG-13).
+        """
         cr, world = self.random.choice(self.crs), self.world
         uid = world.crs.pop(cr).meta.uid
         world.engine.forget(cr)
@@ -263,7 +265,7 @@ class Life(History):
             self._boot(node)
         super()._succeed(job)
 
-    # --- what must hold -----------------------------------------------------------------------------------------------------
+    # --- what must hold -----------------------------------------------------------------------------------------------
 
     def _agree(self, plan: Plan, fresh: Plan) -> None:
         """A pass that was kept looks at a held configuration when the first one said, not 30 s from now."""
@@ -328,7 +330,7 @@ class Life(History):
             entry.at(Stage.CONFIG, State.COMPLETE) and not entry.interrupt_pending
         )
 
-    # --- the end ------------------------------------------------------------------------------------------------------------
+    # --- the end ------------------------------------------------------------------------------------------------------
 
     def mend(self) -> None:
         """The rollout ends complete, and nothing is left of the way there."""
@@ -364,7 +366,9 @@ class Life(History):
         assert there == wanted or not world.nodes, (there, wanted)
 
     def leave(self) -> None:
-        """All NodeWrights are deleted: what is to be uninstalled goes, and of the rest only the marks of CHG-11 stay."""
+        """All NodeWrights are deleted: what is to be uninstalled goes, and of the rest only the
+        marks of CHG-11 stay.
+        """
         world = self.world
         self._clear_the_way()
         world.status_lost = False

@@ -1,7 +1,7 @@
 """Job controller and kubelets of the test's world: Jobs and pods move only when a method says so.
 
-`turn` lets every Job take one step by itself: a waiting one starts its pod, a running one ends as `outcomes` says (or well). A deleted Job
-is in the foreground and stays until `turn` or `finish_deletions`.
+`turn` lets every Job take one step by itself: a waiting one starts its pod, a running one ends as `outcomes` says (or
+well). A deleted Job is in the foreground and stays until `turn` or `finish_deletions`.
 """
 
 from collections.abc import Mapping

@@ -17,7 +17,10 @@ def _as_they_are(_key: tuple[str, ...], items: Iterable[Any]) -> tuple[Any, ...]
 
 
 class ListedObjects:
-    """Answers from lists as they are now; `kept(key, items)` may give the tuple of last time. `protected` has the answer by node."""
+    """Answers from lists as they are now; `kept(key, items)` may give the tuple of last time.
+
+    `protected` has the answer by node.
+    """
 
     def __init__(
         self,

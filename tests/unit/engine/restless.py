@@ -1,5 +1,6 @@
-"""Histories in which also selectors, `sequencing` and the nodes' readiness change in the middle; each published status is held against the
-picks, each evaluation against its members, and nobody waits for what never comes (ROL-1, ROL-10 to ROL-13, ROL-17).
+"""Histories in which also selectors, `sequencing` and the nodes' readiness change in the middle; each published status
+is held against the picks, each evaluation against its members, and nobody waits for what never comes (ROL-1, ROL-10 to
+ROL-13, ROL-17).
 """
 
 from collections.abc import Callable, Mapping
@@ -36,7 +37,7 @@ class Restless(History):
         """See `History`."""
         return self.own[cr]
 
-    # --- moves --------------------------------------------------------------------------------------------------------------
+    # --- moves --------------------------------------------------------------------------------------------------------
 
     def moves(self) -> list[tuple[int, Callable[[], None]]]:
         """Those of every history, and what changes who is selected, ready, or first."""
@@ -79,7 +80,7 @@ class Restless(History):
         self.own = {cr: {"nodeSelectors": POOL} for cr in self.crs}
         super().mend()
 
-    # --- what must hold -----------------------------------------------------------------------------------------------------
+    # --- what must hold -----------------------------------------------------------------------------------------------
 
     def _is_selected(self, cr: str, node: str) -> bool:
         return selects(self.spec(cr), self.world.nodes[node])
@@ -111,7 +112,9 @@ class Restless(History):
             assert sum(part["completed"] for part in parts) == nodes.count("complete")
 
     def _evaluates_by_its_members(self, old: Mapping[str, Any], new: Mapping[str, Any], picks: list[Pick]) -> None:
-        """ROL-10, ROL-11: batch numbers rise, a batch is evaluated once all its members have an outcome, and by these alone."""
+        """ROL-10, ROL-11: batch numbers rise, a batch is evaluated once all its members have an outcome, and by these
+        alone.
+        """
         if old.get("rollout") != new["rollout"]:
             return
         for name, part in new["compartmentStatuses"].items():
@@ -139,7 +142,9 @@ class Restless(History):
         return limits.get("batchThreshold", 100)
 
     def rest(self) -> None:
-        """Nobody mends anything, and stages end: then whoever still waits waits for a person, not for a batch without members."""
+        """Nobody mends anything, and stages end: then whoever still waits waits for a person, not for a batch without
+        members.
+        """
         world = self.world
         world.status_lost = False
         for _ in range(400):

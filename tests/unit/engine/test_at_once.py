@@ -1,4 +1,6 @@
-"""NodeWrights whose writes to a node are under way at the same moment: each was planned before the other's had landed (CON-11)."""
+"""NodeWrights whose writes to a node are under way at the same moment: each was planned before the other's had landed
+(CON-11).
+"""
 
 from typing import Any
 

@@ -1,4 +1,6 @@
-"""Whole rollouts of one compartment against the arithmetic of the rules: any strategy, whichever nodes fail (ROL-8, ROL-9, ROL-11)."""
+"""Whole rollouts of one compartment against the arithmetic of the rules: any strategy, whichever nodes fail (ROL-8,
+ROL-9, ROL-11).
+"""
 
 from collections import Counter
 from dataclasses import dataclass

@@ -1,4 +1,6 @@
-"""What is begun ends first, in planning and in writing: nodes are given back, nodes at work go on, and only then others begin."""
+"""What is begun ends first, in planning and in writing: nodes are given back, nodes at work go on, and only then others
+begin.
+"""
 
 from typing import Any
 

@@ -76,7 +76,9 @@ def test_what_a_standby_got_to_know_its_first_pass_decides_by() -> None:
 
 
 def test_another_budget_makes_nobody_a_stranger(monkeypatch: pytest.MonkeyPatch) -> None:
-    """B161: on a large fleet an edit of the budget works in the next pass, though nodes are complete, at work and not begun."""
+    """B161: on a large fleet an edit of the budget works in the next pass, though nodes are complete, at work and not
+    begun.
+    """
     world = world_of(30, interruptionBudget={"count": 4})
     while list(world.statuses().values()).count("complete") < 12:
         world.settle(limit=100)
@@ -203,7 +205,9 @@ BEGIN_AGAIN: dict[str, dict[str, Any]] = {
 def test_what_begins_again_on_more_nodes_than_a_pass_picks_ends_on_all(
     change: str, budget: dict[str, int] | None
 ) -> None:
-    """LIF-4, ROL-5: every node has an entry and something due, and none is at work: they are to be picked like new ones."""
+    """LIF-4, ROL-5: every node has an entry and something due, and none is at work: they are to be picked like new
+    ones.
+    """
     world = World(*(f"node-{index:02}" for index in range(30)))
     limits: dict[str, Any] = {} if budget is None else {"interruptionBudget": budget}
     world.cr(packages={"kernel": package(configMap={"a.conf": "1"})}, **limits)

@@ -1,4 +1,6 @@
-"""Compartments of a DeploymentPolicy: who belongs where, batches beside each other, and policies that change or go (ROL-6 to ROL-16)."""
+"""Compartments of a DeploymentPolicy: who belongs where, batches beside each other, and policies that change or go
+(ROL-6 to ROL-16).
+"""
 
 from typing import Any
 
@@ -77,7 +79,9 @@ def test_a_node_belongs_to_the_safest_compartment_that_selects_it(zz: Any, aa: A
 
 
 def test_the_tie_of_ceilings_counts_all_nodes_that_a_selector_matches() -> None:
-    """ROL-6: not only those that are left to it. 50 % of four are more than one node, 50 % of the two left would not be."""
+    """ROL-6: not only those that are left to it. 50 % of four are more than one node, 50 % of the two left would not
+    be.
+    """
     half, one = {"percent": 50}, {"count": 1}
     world = rollout(
         "aabb",
@@ -189,7 +193,7 @@ def test_a_failed_batch_stops_its_own_compartment_only() -> None:
     assert (world.condition("Stalled") or {})["reason"] == "RolloutStopped"
 
 
-# --- nodes and compartments that move ---------------------------------------------------------------------------------------
+# --- nodes and compartments that move ---------------------------------------------------------------------------------
 
 
 def relabelled() -> World:
@@ -316,7 +320,7 @@ def test_a_changed_strategy_is_that_of_the_next_batch() -> None:
     assert at_work(world) == ["n2", "n3", "n4"]
 
 
-# --- policies that are missing, invalid, or decide about the reset ----------------------------------------------------------
+# --- policies that are missing, invalid, or decide about the reset ----------------------------------------------------
 
 
 def test_a_missing_policy_blocks_until_it_appears() -> None:
@@ -429,7 +433,9 @@ def test_a_quiet_pass_sees_that_the_policy_changed() -> None:
 
 
 def test_the_picks_win_over_a_status_that_was_lost() -> None:
-    """LIF-1, LIF-2: a restart with an old status goes on in the batches that the picks name, compartment by compartment."""
+    """LIF-1, LIF-2: a restart with an old status goes on in the batches that the picks name, compartment by
+    compartment.
+    """
     world = rollout("aaa---", A)
     hangs(world, "n2", "n5")
     world.run()

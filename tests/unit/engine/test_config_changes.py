@@ -247,7 +247,9 @@ def test_a_second_change_of_the_same_key_cuts_nothing_short(stage: str, had: str
 
 @pytest.mark.parametrize("stage", ["apply", "config", "interrupt", "post-interrupt"])
 def test_a_first_configuration_cuts_nothing_short(stage: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """CHG-1: a package that had none is changed like any other, once every node has completed it; until then its pods mount nothing."""
+    """CHG-1: a package that had none is changed like any other, once every node has completed it; until then its pods
+    mount nothing.
+    """
     interrupt: dict[str, Any] = {"interrupt": {"type": "reboot"}}
     world = World("n1", "n2")
     world.outcomes[f"n2:kernel-1.0.0:{stage}"] = "hang"
@@ -334,7 +336,9 @@ def test_a_removed_configmap_runs_config_without_it_and_goes() -> None:
 def test_a_package_that_has_no_configmap_any_more_goes_on_whatever_others_have(
     others: dict[str, Any], away: bool
 ) -> None:
-    """CHG-5, CHG-5b: no ConfigMap will appear that says so; `away`: the package left the spec and came back without one."""
+    """CHG-5, CHG-5b: no ConfigMap will appear that says so; `away`: the package left the spec and came back without
+    one.
+    """
     world = World("n1", "n2", "n3")
     budget = {"count": 1}
     world.cr(packages={"kernel": package(configMap=OLD), **others}, interruptionBudget=budget)
@@ -369,7 +373,9 @@ def test_a_package_that_leaves_the_spec_in_the_middle_of_a_change_is_not_being_u
     "others", [{}, {"agent": package(configMap=OLD)}], ids=["alone", "beside one that keeps its own"]
 )
 def test_every_node_goes_on_without_a_configmap_that_was_removed(others: dict[str, Any]) -> None:
-    """CHG-5, CHG-2, CHG-5b: each runs `config` without it, an ignored one and one that was out of the selection later, and owes nothing."""
+    """CHG-5, CHG-2, CHG-5b: each runs `config` without it, an ignored one and one that was out of the selection later,
+    and owes nothing.
+    """
     world = World("n1", "n2", "n3")
     selector = {"matchExpressions": [{"key": "away", "operator": "DoesNotExist"}]}
     world.cr(packages={"kernel": package(configMap=OLD), **others}, nodeSelectors=selector)
@@ -439,7 +445,9 @@ def test_a_configmap_that_somebody_edits_in_the_middle_of_a_change_is_put_right(
 
 
 def test_no_job_is_made_before_the_configmap_that_it_mounts() -> None:
-    """LIF-12, CHG-5b: the ConfigMap comes back once the nodes that have the old data say that they go back, and a new node waits for it."""
+    """LIF-12, CHG-5b: the ConfigMap comes back once the nodes that have the old data say that they go back, and a new
+    node waits for it.
+    """
     world = rolled_out("n1")
     del world.configmaps["tuning-kernel-1.0.0"]
     configure(world, NEW)
@@ -469,7 +477,9 @@ def test_an_interrupt_that_a_change_cuts_short_runs_again_for_all_it_stood_for()
 
 
 def test_a_reboot_that_a_change_cuts_short_is_another_one_for_the_agent(monkeypatch: pytest.MonkeyPatch) -> None:
-    """CHG-2, CON-20: under the former resource ID the agent would take the first boot for the one that the new config needs (AGT-5)."""
+    """CHG-2, CON-20: under the former resource ID the agent would take the first boot for the one that the new config
+    needs (AGT-5).
+    """
     world = World("n1", "n2")
     bodies = created(world, monkeypatch, "n1")
     world.outcomes["n1:aa-1.0.0:interrupt"] = "hang"
@@ -488,7 +498,9 @@ def test_a_reboot_that_a_change_cuts_short_is_another_one_for_the_agent(monkeypa
 def test_a_nodewright_made_anew_shares_no_resource_id_with_lanes_of_the_former_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """CHG-13, CON-20: its generations begin at 1 again, and the agent would take the interrupt of its own change for done (AGT-5)."""
+    """CHG-13, CON-20: its generations begin at 1 again, and the agent would take the interrupt of its own change for
+    done (AGT-5).
+    """
     world = rolled_out()
     bodies = created(world, monkeypatch, "n1")
     world.outcomes = {"n1:kernel-1.0.0:config": "hang"}
@@ -629,8 +641,9 @@ def test_a_held_entry_of_older_software_is_equal_to_any_configuration() -> None:
 def test_a_node_that_cannot_be_written_keeps_no_other_from_a_change(
     whole: bool, old: dict[str, str], new: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """LIF-4, CHG-2, CHG-5, CHG-5b: it goes back when it can, and nothing reads complete before. Where no node can be written, the change
-    waits."""
+    """LIF-4, CHG-2, CHG-5, CHG-5b: it goes back when it can, and nothing reads complete before. Where no node can be
+    written, the change waits.
+    """
 
     def mounted() -> dict[str, str]:
         found = world.configmaps.get("tuning-kernel-1.0.0")
@@ -678,7 +691,9 @@ def test_a_configuration_that_is_gone_and_wanted_no_more_is_told_without_a_key()
 
 @pytest.mark.parametrize("order", ["pause", "disable"])
 def test_what_changes_while_a_nodewright_rests_that_was_taken_over_is_not_lost(order: str) -> None:
-    """CHG-1, MIG-4: no entry of the old operator says with which configuration it ran, and no ConfigMap did while nothing started."""
+    """CHG-1, MIG-4: no entry of the old operator says with which configuration it ran, and no ConfigMap did while
+    nothing started.
+    """
     world = World("n1")
     done = '{"kernel|1.0.0":{"name":"kernel","version":"1.0.0","image":"x/y","stage":"config","state":"complete"}}'
     world.annotate("n1", **{keys.node_state_key("tuning"): done})

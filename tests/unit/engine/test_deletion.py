@@ -434,7 +434,9 @@ def test_a_node_that_waits_for_its_last_job_to_go_says_so_while_others_are_unins
 
 
 def test_a_package_that_is_released_in_mid_uninstall_does_not_start_again_beside_another() -> None:
-    """CHG-12: made and deleted again and again, its Job held the interrupt of the other package, and so the deletion, for ever."""
+    """CHG-12: made and deleted again and again, its Job held the interrupt of the other package, and so the deletion,
+    for ever.
+    """
     world = World("n1")
     leaves = {"enabled": True}
     world.cr(packages={"aa": package(uninstall=leaves, interrupt={"type": "noop"}), "bb": package(uninstall=leaves)})
@@ -522,7 +524,9 @@ def test_an_idle_node_that_is_not_selected_is_never_written_to() -> None:
 def test_packages_that_depend_on_each_other_are_uninstalled_all_the_same(
     rings: dict[str, list[str]], deleted: bool
 ) -> None:
-    """CHG-7, CHG-11: each waited for the other's uninstall, and the deletion for ever; `dd`, which needs one of them, goes first."""
+    """CHG-7, CHG-11: each waited for the other's uninstall, and the deletion for ever; `dd`, which needs one of them,
+    goes first.
+    """
     world = World("n1")
     names = ("aa", "bb", "cc", "dd")
     world.cr(packages={name: package(uninstall={"enabled": True}) for name in names})

@@ -1,4 +1,6 @@
-"""Which pods a drain takes off a node, and which keep it from starting, and how long it waits (INT-2, INT-5 to INT-9)."""
+"""Which pods a drain takes off a node, and which keep it from starting, and how long it waits
+(INT-2, INT-5 to INT-9).
+"""
 
 from typing import Any
 
@@ -89,7 +91,10 @@ def test_all_others_are_evicted(evicted: WorkloadPod) -> None:
 
 @pytest.mark.parametrize(("phase", "grace"), [("Running", 0), ("Running", 30), ("Succeeded", 30)])
 def test_a_pod_that_ends_is_waited_for_until_its_kubelet_is_done_with_it(phase: str, grace: int) -> None:
-    """INT-6: its containers run, or its volumes are still to be taken off the node. What only a finalizer keeps is above."""
+    """INT-6: its containers run, or its volumes are still to be taken off the node.
+
+    What only a finalizer keeps is above.
+    """
     drain = look((pod(phase=phase, **ENDS, deletionGracePeriodSeconds=grace),))
     assert (drain.phase, drain.evictions, drain.leaving) == (Phase.DRAINING, (), 1)
 
@@ -212,7 +217,9 @@ def test_a_drain_that_ran_out_of_time_starts_anew_after_an_order_to_leave_the_no
 
 
 def test_the_clock_of_a_drain_stands_while_a_predecessor_has_its_turn() -> None:
-    """ROL-17, INT-9: nothing is evicted meanwhile; the node reads waiting however long that takes, and goes on with its whole time."""
+    """ROL-17, INT-9: nothing is evicted meanwhile; the node reads waiting however long that takes, and goes on with its
+    whole time.
+    """
     world = drained_world(timeout="60s")
     world.settle()
     world.outcomes = {"n1:pre-1.0.0:apply": "hang"}
@@ -324,7 +331,9 @@ def test_a_timeout_is_told_on_time_also_while_another_package_is_at_work() -> No
 
 
 def test_a_drain_that_ran_out_of_time_stays_so_while_its_pods_are_listed_again() -> None:
-    """INT-9, ROL-10: the pods stay watched, and a new operator that does not know them yet takes nothing back and says nothing twice."""
+    """INT-9, ROL-10: the pods stay watched, and a new operator that does not know them yet takes nothing back and says
+    nothing twice.
+    """
     world = drained_world(timeout="60s")
     world.settle()
     wake = world.plan().wake_at
@@ -481,7 +490,9 @@ def test_time_that_ran_out_while_nobody_looked_fails_no_node_of_a_nodewright_tha
 
 
 def left_in_a_drain(**began: float) -> World:
-    """Nodes that an older operator cordoned and began to drain at these times, as they are when they have been taken over."""
+    """Nodes that an older operator cordoned and began to drain at these times, as they are when they have been taken
+    over.
+    """
     world = World(*began, "other")
     world.cr(packages={"aa": package(**NOOP)}, interruptionBudget={"count": 1}, drainConfig={"timeout": "5m"})
     for name, at in began.items():
@@ -494,7 +505,9 @@ def left_in_a_drain(**began: float) -> World:
 
 
 def test_the_clock_of_a_drain_that_an_older_operator_began_starts_when_its_node_is_taken_over() -> None:
-    """INT-9, MIG-4: it was stopped or held for days, and evicted nothing; the drain has its whole time, also across a restart."""
+    """INT-9, MIG-4: it was stopped or held for days, and evicted nothing; the drain has its whole time, also across a
+    restart.
+    """
     world = left_in_a_drain(n1=1000.0)
     world.now = 200_000.0
     world.order(**{"legacy-migrated-at": rfc3339(world.now - 10)})
@@ -522,7 +535,9 @@ def test_a_drain_that_ran_out_of_time_is_what_its_node_waits_for_whatever_the_ba
 
 
 def test_a_drain_that_will_run_out_of_time_does_not_stall_the_rollout() -> None:
-    """ROL-22a, INT-9: under a pod that does not end the timeout fails the node; only then does the rollout stall (SAF-1)."""
+    """ROL-22a, INT-9: under a pod that does not end the timeout fails the node; only then does the rollout stall
+    (SAF-1).
+    """
     world = World("n1", "n2")
     world.add_pod("n1", "web")
     world.slow_pods.add("default/web")
@@ -584,7 +599,9 @@ def test_the_nodes_of_a_long_list_are_handed_over_for_the_log(protected: bool) -
 
 @pytest.mark.parametrize("protected", [False, True])
 def test_what_holds_a_drain_is_told_once_also_while_its_node_is_written(protected: bool) -> None:
-    """INT-4, INT-8, INT-9: an eviction is tried again every 30 s, and the condition does not blink for it, nor is anything said again."""
+    """INT-4, INT-8, INT-9: an eviction is tried again every 30 s, and the condition does not blink for it, nor is
+    anything said again.
+    """
     world = World("n1")
     world.add_pod("n1", "web", owner="", labels={"app": "web"})
     labels = {"matchLabels": {"app": "web"}} if protected else {}
@@ -604,7 +621,9 @@ def test_what_holds_a_drain_is_told_once_also_while_its_node_is_written(protecte
 
 
 def test_a_protected_pod_that_has_just_ended_is_not_evicted(monkeypatch: pytest.MonkeyPatch) -> None:
-    """INT-4: it stays, with its log. One watch says that it ended, while that of the node's pods still shows it at work."""
+    """INT-4: it stays, with its log. One watch says that it ended, while that of the node's pods still shows it at
+    work.
+    """
     world = World("n1")
     world.add_pod("n1", "training", labels={"app": "training"})
     world.cr(packages={"kernel": package(**NOOP)}, podNonInterruptLabels={"matchLabels": {"app": "training"}})

@@ -1,4 +1,6 @@
-"""Drains that are safe by default: budgets before a reboot, pods that come back, volumes, timeouts (SAF-12 to SAF-15)."""
+"""Drains that are safe by default: budgets before a reboot, pods that come back, volumes, timeouts
+(SAF-12 to SAF-15).
+"""
 
 from typing import Any
 

@@ -1,4 +1,5 @@
-"""The fuzzer of `test_fuzz_published` is worth its time: defects that were mended once are found when they are planted again (LIF-4b).
+"""The fuzzer of `test_fuzz_published` is worth its time: defects that were mended once are found when they are planted
+again (LIF-4b).
 
 What protects from each has more than one layer, so all of them are taken away.
 """

@@ -1,8 +1,9 @@
 """From bytes to a published status, whatever nodes, pods and statuses contain (LIF-4b, LIF-1).
 
-Hypothesis draws documents at every size and depth for one node's annotations, one pod's words and the CR's own status; the whole path runs
-as the operator runs it: decoded as informers decode, planned, built, encoded, small enough. For hours, by command:
-`FUZZ_EXAMPLES=200000 .venv/bin/python -m pytest -q -p no:xdist tests/unit/engine/test_fuzz_published.py`.
+Hypothesis draws documents at every size and depth for one node's annotations, one pod's words and the CR's own status;
+the whole path runs as the operator runs it: decoded as informers decode, planned, built, encoded, small enough. For
+hours, by command: `FUZZ_EXAMPLES=200000 .venv/bin/python -m pytest -q -p no:xdist
+tests/unit/engine/test_fuzz_published.py`.
 """
 
 import contextlib

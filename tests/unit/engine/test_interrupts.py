@@ -427,7 +427,9 @@ def test_a_job_that_keeps_the_name_of_an_interrupt_holds_neither_the_slot_nor_ot
 
 
 def test_a_node_that_never_came_back_from_its_reboot_has_failed_whatever_else_is_due_there() -> None:
-    """JOB-6, ROL-20: its kubelet keeps the Job from ever reading Failed, and the rollout would wait for that node for ever."""
+    """JOB-6, ROL-20: its kubelet keeps the Job from ever reading Failed, and the rollout would wait for that node for
+    ever.
+    """
     world = World("n1", "n2")
     packages = {"aa": package(interrupt={"type": "reboot"}, stageTimeout="10m"), "bb": package()}
     world.outcomes["n1:bb-1.0.0:apply"] = "hang"
@@ -463,7 +465,9 @@ def test_a_node_that_never_came_back_from_its_reboot_has_failed_whatever_else_is
 
 
 def test_a_name_that_a_failed_interrupt_keeps_holds_only_packages_that_need_that_type() -> None:
-    """JOB-8, INT-10: of two that are ready together one needs the failed reboot's name, the other restarts a service."""
+    """JOB-8, INT-10: of two that are ready together one needs the failed reboot's name, the other
+    restarts a service.
+    """
     world = World("n1")
     reboot: dict[str, Any] = {"interrupt": {"type": "reboot"}}
     world.outcomes = {"n1:aa-1.0.0:interrupt": "hang"}
@@ -484,7 +488,9 @@ def test_a_name_that_a_failed_interrupt_keeps_holds_only_packages_that_need_that
 
 
 def test_a_failed_interrupt_whose_job_is_deleted_under_a_silent_kubelet_is_no_secret() -> None:
-    """JOB-15b, ROL-22a: to delete the Job is what the failure says, and then the node waits for a pod that does not end."""
+    """JOB-15b, ROL-22a: to delete the Job is what the failure says, and then the node waits for a pod that does not
+    end.
+    """
     world = World("n1")
     world.cr(packages={"aa": package(interrupt={"type": "reboot"})})
     world.outcomes = {"n1:aa-1.0.0:interrupt": "hang"}

@@ -211,7 +211,9 @@ def test_a_node_created_again_is_another_node() -> None:
 
 @pytest.mark.parametrize("serial", [False, True])
 def test_no_package_runs_twice_on_a_host_whose_node_was_created_again(serial: bool) -> None:
-    """JOB-9a, LIF-7: whoever deletes a Node and restarts its kubelet has the same host, where the old pod ends when it likes."""
+    """JOB-9a, LIF-7: whoever deletes a Node and restarts its kubelet has the same host, where the old pod ends when it
+    likes.
+    """
     world = World("n1")
     world.cr(packages={"aa": package(), "bb": package()}, serial=serial)
     while "n1:bb-1.0.0:config" not in world.running():

@@ -44,7 +44,9 @@ def test_a_job_that_ends_as_its_node_leaves_is_recorded_and_marked(outcome: str,
 
 
 def test_a_node_that_leaves_at_work_holds_its_slot_until_it_is_given_back() -> None:
-    """ROL-1, ROL-5: else one node more than the budget admits would be out of service, and both at work if the first came back."""
+    """ROL-1, ROL-5: else one node more than the budget admits would be out of service, and both at work if the first
+    came back.
+    """
     world = started(interruptionBudget={"count": 1})
     world.label("n1", pool=None)
     world.settle()

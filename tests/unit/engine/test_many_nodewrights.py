@@ -1,4 +1,6 @@
-"""What a pass costs beside many other NodeWrights on the same nodes: counted in instructions of the engine, not in time."""
+"""What a pass costs beside many other NodeWrights on the same nodes: counted in instructions of the engine, not in
+time.
+"""
 
 import msgspec
 from msgspec.structs import replace

@@ -1,4 +1,6 @@
-"""What holds a CR from outside of its rollout: the old operator, and nodes that are still being taken over (MIG-3, MIG-4)."""
+"""What holds a CR from outside of its rollout: the old operator, and nodes that are still being taken over (MIG-3,
+MIG-4).
+"""
 
 import pytest
 

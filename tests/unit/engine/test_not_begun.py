@@ -1,4 +1,6 @@
-"""A stage whose pod cannot start, for its image or a Secret, keeps nobody from the node who comes before it (INT-11a, invariant 5)."""
+"""A stage whose pod cannot start, for its image or a Secret, keeps nobody from the node who comes before it (INT-11a,
+invariant 5).
+"""
 
 from typing import Any
 
@@ -42,7 +44,9 @@ def stuck(stage: str, *before: ContainerStatus, reason: str = "ImagePullBackOff"
 def test_a_nodewright_that_comes_first_need_not_wait_for_it(
     stage: str, before: tuple[ContainerStatus, ...], extras: dict[str, Any], reason: str
 ) -> None:
-    """INT-11a, ROL-17: it waited, on a cordoned and drained node, until the other's stage timeout; the stage runs when its turn comes."""
+    """INT-11a, ROL-17: it waited, on a cordoned and drained node, until the other's stage timeout; the stage runs when
+    its turn comes.
+    """
     world = stuck(stage, *before, reason=reason, **extras)
     world.cr("first", packages={"kernel": package("2.0.0", **REBOOT)}, priority=100)
     world.run()
@@ -103,7 +107,9 @@ def test_the_interrupt_of_the_same_nodewright_does_not_wait_for_it() -> None:
 
 
 def test_an_interrupt_that_cannot_begin_holds_the_packages_of_its_nodewright_and_is_named() -> None:
-    """INT-11a: they come after it, and their pods need the agent's image as well; beside them it would give way to each in turn."""
+    """INT-11a: they come after it, and their pods need the agent's image as well; beside them it would give way to each
+    in turn.
+    """
     world = World("n1")
     world.outcomes = {"n1:tools-1.0.0:interrupt": "hang"}
     world.cr(packages={"tools": package(**NOOP)})

@@ -1,4 +1,6 @@
-"""What the engine has worked out of a spec goes with that spec: one may hold a mebibyte of configuration, and be edited all day."""
+"""What the engine has worked out of a spec goes with that spec: one may hold a mebibyte of configuration, and be edited
+all day.
+"""
 
 import gc
 import weakref

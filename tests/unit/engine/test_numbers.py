@@ -1,4 +1,6 @@
-"""The numbers of rollouts, batches and picks: given once, without gaps that nobody took, whatever people write there (ROL-14)."""
+"""The numbers of rollouts, batches and picks: given once, without gaps that nobody took, whatever people write there
+(ROL-14).
+"""
 
 from typing import Any
 
@@ -47,7 +49,9 @@ def test_the_offset_stays_above_what_was_given_when_the_nodes_go() -> None:
 
 
 def test_a_number_whose_node_leaves_before_status_has_it_is_not_given_again() -> None:
-    """ROL-14, ROL-1, seed 865 of the simulation: the operator dies after the pick, the next one finds it on a node that has left."""
+    """ROL-14, ROL-1, seed 865 of the simulation: the operator dies after the pick, the next one finds it on a node that
+    has left.
+    """
     world = world_of("n1", "n2")
     for name in world.nodes:
         world.label(name, pool="a")

@@ -222,7 +222,9 @@ def test_paused_nothing_starts_and_what_ended_is_recorded() -> None:
 
 
 def test_a_pass_that_was_kept_is_planned_again_when_a_predecessors_job_ends() -> None:
-    """ROL-17, JOB-12: of a predecessor in deletion whose keys somebody removed, only the Job says that it is at work on the node."""
+    """ROL-17, JOB-12: of a predecessor in deletion whose keys somebody removed, only the Job says that it is at work on
+    the node.
+    """
     world = two("n1")
     world.settle()
     world.delete_cr("early")

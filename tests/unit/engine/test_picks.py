@@ -98,7 +98,9 @@ def test_a_batch_is_evaluated_once_before_the_next_pick() -> None:
 
 
 def test_the_size_of_the_last_batch_is_that_of_the_one_evaluated_last() -> None:
-    """CON-5, ROL-8: beside whether it failed; that of the batch under way is worked out, also by an operator that starts anew."""
+    """CON-5, ROL-8: beside whether it failed; that of the batch under way is worked out, also by an operator that
+    starts anew.
+    """
     names = [f"n{number}" for number in range(1, 8)]
     world = World(*names)
     world.policy(default={"budget": {"count": 9}, "strategy": {"linear": {"initialBatch": 1, "delta": 1}}})
@@ -128,8 +130,8 @@ def test_failed_batches_are_counted_and_passed_ones_set_back() -> None:
     world.turn()
     fail_first(world, "n1")
     assert world.batch() | {"lastBatchSize": 1} == {
-        "currentBatch": 2, "evaluated": False, "consecutiveFailures": 1, "completedNodes": 0, "failedNodes": 1, "shouldStop": False,
-        "lastBatchSize": 1, "lastBatchFailed": True,
+        "currentBatch": 2, "evaluated": False, "consecutiveFailures": 1, "completedNodes": 0, "failedNodes": 1,
+        "shouldStop": False, "lastBatchSize": 1, "lastBatchFailed": True,
     }  # fmt: skip
     world.outcomes = {"n3:kernel-1.0.0:apply": "hang"}
     world.run()
@@ -169,7 +171,9 @@ def test_when_nobody_succeeded_or_failed_others_take_the_place_in_the_same_batch
 
 
 def test_a_released_member_goes_on_before_any_new_pick_once_there_is_room() -> None:
-    """ROL-10a: until then it reads waiting; it keeps its number, and its outcome counts in the batch that is current then."""
+    """ROL-10a: until then it reads waiting; it keeps its number, and its outcome counts in the batch that is current
+    then.
+    """
     world = batched(1, "n1", "n2", "n3")
     world.settle()
     world.turn()
@@ -387,7 +391,9 @@ def test_impossible_batch_state_is_corrected_and_saved(garbage: Any) -> None:
 
 
 def test_a_node_that_cannot_be_written_keeps_no_other_back() -> None:
-    """LIF-4: an admission policy refuses every write to n1; by name it would be the first to be picked in every pass."""
+    """LIF-4: an admission policy refuses every write to n1; by name it would be the first to be
+    picked in every pass.
+    """
     world = World("n1", "n2", "n3")
     world.cr(packages={"kernel": package()}, interruptionBudget={"count": 1})
     world.refused[node_key("n1")] = Answer(text="denied by policy", at=world.now, count=3)
@@ -429,7 +435,9 @@ def test_a_batch_number_that_no_pick_can_name_is_corrected(number: int) -> None:
 
 
 def test_the_patch_that_gives_the_node_back_ends_its_pick() -> None:
-    """ROL-13: the patch that completes the node adds `completed`; after an interrupt it is the one that removes the cordon."""
+    """ROL-13: the patch that completes the node adds `completed`; after an interrupt it is the one that removes the
+    cordon.
+    """
     world = World("n1")
     world.cr(packages={"kernel": package(interrupt={"type": "noop"})})
     seen: list[tuple[bool, bool, bool]] = []

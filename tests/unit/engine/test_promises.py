@@ -1,5 +1,6 @@
-"""Promises of the custom resource's reference that no other test names (tests/promises.md): ignored nodes, protected pods, the
-drain's options, and when a changed configMap lands."""
+"""Promises of the custom resource's reference that no other test names (tests/promises.md): ignored nodes, protected
+pods, the drain's options, and when a changed configMap lands.
+"""
 
 from typing import Any
 
@@ -161,7 +162,9 @@ def test_a_change_that_is_held_leaves_the_old_data_in_the_configmap() -> None:
 
 
 def test_failing_at_apply_opens_no_gate_and_a_new_version_needs_none() -> None:
-    """Section "When a configMap change applies": a new version gets a ConfigMap of its own, straight away; CHG-1, CHG-6."""
+    """Section "When a configMap change applies": a new version gets a ConfigMap of its own, straight away; CHG-1,
+    CHG-6.
+    """
     world = World("n1", "n2")
     world.outcomes["n1:kernel-1.0.0:apply"] = "fail"
     world.cr(packages={"kernel": package(configMap=OLD)})

@@ -1,4 +1,6 @@
-"""What a reboot means with `REAPPLY_ON_REBOOT`: everything again, once, and never because of an interrupt of our own (RTR-5, RTR-6)."""
+"""What a reboot means with `REAPPLY_ON_REBOOT`: everything again, once, and never because of an interrupt of our own
+(RTR-5, RTR-6).
+"""
 
 from dataclasses import replace as replaced
 from typing import Any
@@ -52,7 +54,9 @@ def test_a_changed_boot_id_resets_the_node_and_everything_runs_again_once() -> N
 
 @pytest.mark.parametrize("way", ["asked for", "deleted"])
 def test_what_waits_to_run_again_after_a_reboot_is_still_uninstalled(way: str) -> None:
-    """RTR-5, CHG-7, CHG-11: the package is on the host of a node that waits for its turn, and must not read uninstalled."""
+    """RTR-5, CHG-7, CHG-11: the package is on the host of a node that waits for its turn, and must not read
+    uninstalled.
+    """
     world = world_of("n1", "n2")
     world.cr(interruptionBudget={"count": 1}, packages={"kernel": package(uninstall={"enabled": True})})
     world.run()
@@ -194,7 +198,9 @@ def test_the_taint_is_put_back_first() -> None:
 
 
 def test_a_nodewright_that_has_nothing_to_run_again_leaves_the_node_open() -> None:
-    """RTR-1, RTR-5: what it tainted after the reboot another one opened, which did not know the node before, and so on for ever."""
+    """RTR-1, RTR-5: what it tainted after the reboot another one opened, which did not know the node before, and so on
+    for ever.
+    """
     world = world_of("n1")
     away = package(uninstall={"enabled": True, "apply": True})
     gated: dict[str, Any] = {"runtimeRequired": True, "autoTaintNewNodes": True}
@@ -223,7 +229,9 @@ def test_an_ignored_node_is_left_alone_until_its_label_goes() -> None:
 
 @pytest.mark.parametrize("moment", ["while its Job runs", "after it completed", "after all is complete"])
 def test_a_reboot_that_our_own_interrupt_caused_reapplies_once_and_does_not_interrupt_again(moment: str) -> None:
-    """RTR-6: whatever of the interrupt's Job is seen when the boot ID changes; the host lost what the other packages did, too."""
+    """RTR-6: whatever of the interrupt's Job is seen when the boot ID changes; the host lost what the other packages
+    did, too.
+    """
     world = world_of("n1")
     world.cr(packages={"kernel": package(interrupt={"type": "reboot"}), "plain": package()})
     hang = {"while its Job runs": "interrupt", "after it completed": "post-interrupt"}.get(moment, "")
@@ -274,7 +282,9 @@ def test_whose_reboot_it_was_is_known_until_status_has_the_new_boot_id() -> None
 
 @pytest.mark.parametrize("first", ["aa", "bb"])
 def test_two_crs_that_reboot_a_node_do_not_do_so_in_turns_for_ever(first: str) -> None:
-    """RTR-5, RTR-6: after the reboot of the one everything of the other runs again, but for its reboot; either may look first."""
+    """RTR-5, RTR-6: after the reboot of the one everything of the other runs again, but for its reboot; either may look
+    first.
+    """
     world = world_of("n1")
     reboots = package(interrupt={"type": "reboot"})
     world.cr("aa", packages={"kernel": reboots, "agent": package(interrupt={"type": "noop"})}, priority=100)
@@ -312,7 +322,9 @@ def play_reboots(world: World, first: str) -> None:
     ids=["while its Job runs", "after it completed", "after all is complete"],
 )
 def test_an_own_reboot_is_known_for_one_however_late_status_is_written(hang: str) -> None:
-    """RTR-6, CON-6: a status waits its turn, for seconds if it is large; until it has the new boot ID the interrupt's Job is the proof."""
+    """RTR-6, CON-6: a status waits its turn, for seconds if it is large; until it has the new boot ID the interrupt's
+    Job is the proof.
+    """
     world = world_of("n1")
     world.cr(packages={"kernel": package(interrupt={"type": "reboot"})})
     next_interrupt(world, hang)
@@ -345,7 +357,9 @@ def test_an_own_reboot_is_known_for_one_after_the_ttl_of_its_job() -> None:
 
 
 def test_after_each_reboot_of_a_chain_every_package_is_applied_again_and_none_reboots_twice() -> None:
-    """RTR-6: of a host that keeps nothing, what came before the package that reboots it is gone as well; a service is restarted again."""
+    """RTR-6: of a host that keeps nothing, what came before the package that reboots it is gone as well; a service is
+    restarted again.
+    """
     world = world_of("n1")
     reboot, restart = {"type": "reboot"}, {"type": "service", "services": ["kubelet"]}
     world.cr(

@@ -159,7 +159,9 @@ def test_an_entry_without_a_run_takes_over_an_unfinished_job(
 
 
 def test_no_finished_job_speaks_for_an_entry_without_a_run() -> None:
-    """LIF-12a, B22: a rerun by hand is not completed by the Job of the run before; that one goes, and a new one comes."""
+    """LIF-12a, B22: a rerun by hand is not completed by the Job of the run before; that one goes,
+    and a new one comes.
+    """
     world = applying()
     world.run()
     old = world.job(APPLY).metadata.uid

@@ -1,4 +1,6 @@
-"""What people reported of drains and reboots of other operators, played (cases B04, B107, B119, B122, B125, B131, B133, B134)."""
+"""What people reported of drains and reboots of other operators, played (cases B04, B107, B119, B122, B125, B131, B133,
+B134).
+"""
 
 import pytest
 

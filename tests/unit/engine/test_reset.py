@@ -9,8 +9,8 @@ from nodewright.model.times import rfc3339
 from tests.unit.engine.world import CR_NAME, World, package
 
 AT_START = {
-    "currentBatch": 1, "evaluated": False, "consecutiveFailures": 0, "completedNodes": 0, "failedNodes": 0, "shouldStop": False,
-    "lastBatchSize": 0, "lastBatchFailed": False,
+    "currentBatch": 1, "evaluated": False, "consecutiveFailures": 0, "completedNodes": 0, "failedNodes": 0,
+    "shouldStop": False, "lastBatchSize": 0, "lastBatchFailed": False,
 }  # fmt: skip
 
 
@@ -86,7 +86,9 @@ def test_a_failed_member_stays_in_the_new_rollout() -> None:
 
 @pytest.mark.parametrize("cause", ["deployment-policy reset", "package"])
 def test_what_failed_before_does_not_stop_the_new_rollout(cause: str) -> None:
-    """ROL-15, ROL-11: a compartment that is reset after a stop goes on without the failed node, not for one batch at a time."""
+    """ROL-15, ROL-11: a compartment that is reset after a stop goes on without the failed node, not for one batch at a
+    time.
+    """
     world = World("n1", "n2", "n3", "n4")
     stopping = {"fixed": {"initialBatch": 1, "failureThreshold": 1, "safetyLimit": 100}}
     world.policy(default={"budget": {"count": 1}, "strategy": stopping}, compartments=[])
@@ -291,7 +293,9 @@ def test_a_stop_is_told_also_while_the_policy_is_missing() -> None:
 
 
 def test_a_stop_names_what_failed_in_the_compartment_wherever_its_labels_put_it() -> None:
-    """ROL-12, ROL-23: a member that is relabelled fails in the batch it was picked in, and no other compartment has failed by it."""
+    """ROL-12, ROL-23: a member that is relabelled fails in the batch it was picked in, and no other compartment has
+    failed by it.
+    """
     world = World("n1", "n2", "n3", "n4")
     stops = {
         "budget": {"count": 1},

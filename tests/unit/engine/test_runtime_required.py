@@ -50,7 +50,7 @@ def let_go(world: World) -> None:
     world.run()
 
 
-# --- the gate (RTR-1) -------------------------------------------------------------------------------------------------------
+# --- the gate (RTR-1) -------------------------------------------------------------------------------------------------
 
 
 def test_the_taint_goes_when_the_cr_is_complete_on_the_node_whatever_other_nodes_do() -> None:
@@ -143,7 +143,7 @@ def test_the_old_operators_taint_counts_and_goes_too() -> None:
     assert world.nodes["n1"].spec.taints == ()
 
 
-# --- new nodes (RTR-2, RTR-3) -----------------------------------------------------------------------------------------------
+# --- new nodes (RTR-2, RTR-3) -----------------------------------------------------------------------------------------
 
 
 def first_write(world: World, cr: str) -> tuple[Plan, Any]:
@@ -290,7 +290,7 @@ def refuse(world: World, node: str) -> None:
         world.now += 1
 
 
-# --- the cordon afterwards (RTR-4) ------------------------------------------------------------------------------------------
+# --- the cordon afterwards (RTR-4) ------------------------------------------------------------------------------------
 
 
 def cordoned_after() -> World:
@@ -328,7 +328,9 @@ def test_the_mark_goes_when_somebody_uncordons_and_the_node_is_not_cordoned_agai
 
 @pytest.mark.parametrize("first", ["aa", "tuning"])
 def test_the_mark_goes_when_somebody_uncordons_in_the_middle_of_an_interrupt(first: str) -> None:
-    """RTR-4, INT-3: whichever CR looks first, that cordon is over, and the node is schedulable once the interrupt's is."""
+    """RTR-4, INT-3: whichever CR looks first, that cordon is over, and the node is schedulable once
+    the interrupt's is.
+    """
     world = cordoned_after()
     world.cr("aa", packages={"drivers": package(interrupt={"type": "reboot"})}, priority=300)
     hold(world, "n1", "drivers")

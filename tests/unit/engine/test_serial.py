@@ -70,8 +70,9 @@ def test_a_package_that_failed_for_good_makes_room() -> None:
 
 
 def test_a_node_whose_package_is_to_fail_keeps_its_slot_for_the_next_one() -> None:
-    """LIF-7, JOB-6, JOB-12, ROL-20: FailureTarget comes before Failed. Until then the Job is unfinished and the next package waits, yet the
-    node's work has not ended."""
+    """LIF-7, JOB-6, JOB-12, ROL-20: FailureTarget comes before Failed. Until then the Job is unfinished and the next
+    package waits, yet the node's work has not ended.
+    """
     world = World("n1", "n2")
     world.cr(packages={"aa": package(), "bb": package()}, serial=True, interruptionBudget={"count": 1})
     world.settle()

@@ -1,4 +1,6 @@
-"""A node whose writes are refused from some moment on, in the middle of its work, keeps no other back for ever (ROL-20a, LIF-4)."""
+"""A node whose writes are refused from some moment on, in the middle of its work, keeps no other back for ever
+(ROL-20a, LIF-4).
+"""
 
 from typing import Any
 
@@ -50,7 +52,9 @@ def go_on(world: World) -> None:
 
 @pytest.mark.parametrize("stages", [0, 1])
 def test_a_member_that_cannot_be_written_any_more_keeps_no_other_back(stages: int) -> None:
-    """ROL-20a, LIF-4, invariants 5 and 6: between two stages, and with only its completion to be written; it is named all the same."""
+    """ROL-20a, LIF-4, invariants 5 and 6: between two stages, and with only its completion to be written; it is named
+    all the same.
+    """
     world = under_way(stages)
     go_on(world)
     published = world.crs[CR_NAME].published

@@ -1,4 +1,6 @@
-"""Random histories: whatever people, kubelets and crashes do, the budget holds, nothing runs twice, and it ends complete and silent."""
+"""Random histories: whatever people, kubelets and crashes do, the budget holds, nothing runs twice, and it ends
+complete and silent.
+"""
 
 import pytest
 
@@ -66,7 +68,9 @@ def test_what_reads_complete_is_on_the_hosts_and_what_was_deleted_is_not(seed: i
 
 @pytest.mark.parametrize("seed", range(500, 512))
 def test_a_rollout_survives_selectors_and_barriers_that_change(seed: int) -> None:
-    """ROL-1, ROL-10 to ROL-13, ROL-17: statuses add up, batches are evaluated by their members, and nobody starves unmended."""
+    """ROL-1, ROL-10 to ROL-13, ROL-17: statuses add up, batches are evaluated by their members, and nobody starves
+    unmended.
+    """
     restless = Restless(seed, crs=("tuning", "zoning")[: 1 + seed % 2])
     play(restless, 70, mend=False)
     restless.rest()

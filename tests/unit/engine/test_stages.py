@@ -169,7 +169,8 @@ def test_no_stage_starts_beside_a_pod_whose_job_is_gone() -> None:
     world.now += 61
     world.settle()
     assert [e.note for e in world.events if e.reason == "JobNotDeleted"] == [
-        f"pod {next(iter(world.pods))} on n1, whose Job was deleted, has not ended; no other pod of its package starts beside it"
+        f"pod {next(iter(world.pods))} on n1, whose Job was deleted, has not ended; no other pod of its "
+        "package starts beside it"
     ]
     world.end_abandoned()
     world.settle()
@@ -269,7 +270,9 @@ def test_the_own_cordon_of_a_complete_node_is_released() -> None:
 
 
 def test_an_entry_says_with_which_configuration_its_stage_started() -> None:
-    """CON-10: the first 12 hex digits of the SHA-256 of `configMap` as JSON, keys sorted, no spaces; none without a `configMap`."""
+    """CON-10: the first 12 hex digits of the SHA-256 of `configMap` as JSON, keys sorted, no spaces; none without a
+    `configMap`.
+    """
     world = World("n1")
     world.cr(packages={"aa": package(configMap={"b": "2", "a": "ä"}), "bb": package()})
     world.settle()

@@ -1,4 +1,6 @@
-"""What an API server refuses for good is a lasting reason in status, not only an event that expires (ROL-22a, invariant 6)."""
+"""What an API server refuses for good is a lasting reason in status, not only an event that expires (ROL-22a, invariant
+6).
+"""
 
 from typing import Any
 
@@ -14,7 +16,9 @@ KERNEL = {"kernel": package()}
 
 
 class Denying(World):
-    """A cluster where an admission policy refuses writes to the nodes in `nodes`, and Jobs of the packages in `packages`."""
+    """A cluster where an admission policy refuses writes to the nodes in `nodes`, and Jobs of the packages in
+    `packages`.
+    """
 
     denied_nodes: frozenset[str] = frozenset()
     denied_packages: frozenset[str] = frozenset()

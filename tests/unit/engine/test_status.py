@@ -427,7 +427,9 @@ def test_what_metrics_count_has_everything_that_a_status_leaves_out() -> None:
 
 
 def test_nothing_reads_complete_before_the_nodes_say_so() -> None:
-    """B10, LIF-1: a pass that has just seen the last stage end publishes what is on the nodes, not what it is about to write."""
+    """B10, LIF-1: a pass that has just seen the last stage end publishes what is on the nodes, not what it is about to
+    write.
+    """
     world = World("n1")
     world.cr(packages={"kernel": package()})
     plan = world.plan()
@@ -448,7 +450,9 @@ def test_nothing_reads_complete_before_the_nodes_say_so() -> None:
 
 
 def test_a_new_cr_writes_no_status_to_nodes_that_the_next_pass_picks() -> None:
-    """CON-7: the first write to a node is its pick with its first entry; `waiting` in between would be a write for nothing."""
+    """CON-7: the first write to a node is its pick with its first entry; `waiting` in between would be a write for
+    nothing.
+    """
     world = World("n1", "n2")
     world.cr(packages={"kernel": package()}, settled=False)
     assert world.plan().nodes == ()

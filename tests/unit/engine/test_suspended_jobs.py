@@ -56,7 +56,9 @@ def test_a_suspended_interrupt_of_a_paused_cr_does_not_hold_those_before_it() ->
 @pytest.mark.parametrize("priority", [50, 150])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_interrupt_is_not_resumed_while_another_crs_stage_runs(priority: int, restarts: bool) -> None:
-    """INT-11: the node must not go down under it; and the other one starts no next stage before the interrupt is over."""
+    """INT-11: the node must not go down under it; and the other one starts no next stage before the
+    interrupt is over.
+    """
     world = stopped_at("interrupt")
     world.order("first", disable="true")
     world.cr("second", priority=priority, packages={"bb": package()})
@@ -181,7 +183,9 @@ def test_a_resumed_job_without_a_pod_is_replaced_also_when_an_earlier_attempt_fa
 
 
 def test_a_job_that_is_resumed_while_its_pod_still_ends_is_not_replaced() -> None:
-    """JOB-15a, CON-25: `gracefulShutdown` may take longer than two minutes, and the Job makes its next pod after that."""
+    """JOB-15a, CON-25: `gracefulShutdown` may take longer than two minutes, and the Job makes its
+    next pod after that.
+    """
     world, first = World("n1"), "n1:aa-1.0.0:apply"
     world.cr(packages={"aa": package(gracefulShutdown="10m")})
     world.settle()

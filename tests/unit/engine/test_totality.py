@@ -131,8 +131,9 @@ def jobs(draw: st.DrawFn) -> Job:
     name = keys.job_name(cr=CR_NAME, package="aa", version=version, stage=stage, node="n1")
     owner = draw(st.sampled_from(["cr-2", "cr-9"]))
     meta = ObjectMeta(
-        name=name, uid="job", labels=labels, annotations=annotations, owner_references=(OwnerReference(uid=owner, controller=True),),
-        deletion_timestamp=draw(times), creation_timestamp=draw(times),
+        name=name, uid="job", labels=labels, annotations=annotations,
+        owner_references=(OwnerReference(uid=owner, controller=True),), deletion_timestamp=draw(times),
+        creation_timestamp=draw(times),
     )  # fmt: skip
     status = JobStatus(
         active=draw(st.integers(0, 1)),

@@ -274,7 +274,9 @@ def test_a_job_that_awaits_no_pod_is_not_nudged(why: str) -> None:
 
 
 def test_a_job_whose_pod_ended_well_waits_for_no_further_one() -> None:
-    """JOB-15a: a Job controller with much to do, or a new leader of it, may take a while to say that the Job is complete."""
+    """JOB-15a: a Job controller with much to do, or a new leader of it, may take a while to say that the Job is
+    complete.
+    """
     world = started()
     world.start(APPLY)
     world.succeed(APPLY)

@@ -69,7 +69,9 @@ def test_a_cancel_that_came_with_an_impossible_version_leaves_node_state_readabl
 
 @pytest.mark.parametrize("way", ["asked for again", "deleted"])
 def test_what_waits_to_be_installed_again_after_a_cancel_is_still_uninstalled(way: str) -> None:
-    """CHG-7, CHG-9, CHG-11: nothing was taken off the node that waited for its turn, so the package must not read uninstalled."""
+    """CHG-7, CHG-9, CHG-11: nothing was taken off the node that waited for its turn, so the package must not read
+    uninstalled.
+    """
     world = World("n1", "n2")
     on, off = ({"aa": package(uninstall={"enabled": True, "apply": apply})} for apply in (False, True))
     world.cr(packages=on, interruptionBudget={"count": 1})
@@ -148,7 +150,8 @@ def test_every_dependent_of_what_is_away_is_named() -> None:
     blocked = world.condition("Blocked")
     assert blocked is not None
     assert blocked["message"] == (
-        "node n1: package bb depends on aa:1.0.0, which is uninstalled; package cc depends on aa:1.0.0, which is uninstalled"
+        "node n1: package bb depends on aa:1.0.0, which is uninstalled; package cc depends on "
+        "aa:1.0.0, which is uninstalled"
     )
 
 
@@ -177,7 +180,9 @@ def test_a_dependent_that_has_begun_says_too_that_what_it_needs_is_away(end: str
 
 @pytest.mark.parametrize("failed", [False, True])
 def test_a_reset_during_the_interrupt_of_an_uninstall_gives_it_up(failed: bool) -> None:
-    """INT-15a, JOB-8: an entry that is away reads as uninstalled; the interrupt's Job goes, also one that failed for good."""
+    """INT-15a, JOB-8: an entry that is away reads as uninstalled; the interrupt's Job goes, also one that failed for
+    good.
+    """
     world = World("n1")
     uninstall: dict[str, Any] = {"uninstall": {"enabled": True}}
     world.cr(packages={"aa": package(**NOOP, **uninstall)})
@@ -294,7 +299,9 @@ def test_a_cancelled_uninstall_is_given_up_and_its_interrupt_is_not(stage: str, 
 def test_the_uninstall_of_an_older_version_mounts_what_that_version_had(
     old: dict[str, str], keys_mounted: list[str]
 ) -> None:
-    """CHG-7: version, configMap and `apply` are changed at once; a key that its ConfigMap lacks would hold the pod for ever."""
+    """CHG-7: version, configMap and `apply` are changed at once; a key that its ConfigMap lacks would hold the pod for
+    ever.
+    """
     world = World("n1")
     world.cr(packages={"aa": package(configMap=old, uninstall={"enabled": True})})
     world.run()
@@ -433,7 +440,9 @@ def test_a_failed_uninstall_is_told_with_what_runs_it_again() -> None:
 
 
 def test_an_uninstalls_interrupt_that_failed_has_failed_for_all_who_share_it() -> None:
-    """INT-12a, ROL-10: the other package waits for nothing that will come, so the batch ends; the node keeps its place (SAF-1)."""
+    """INT-12a, ROL-10: the other package waits for nothing that will come, so the batch ends; the node keeps its place
+    (SAF-1).
+    """
     world = World("n1", "n2")
     on, off = ({name: package(**NOOP, **way) for name in ("aa", "bb")} for way in (ON, OFF))
     world.cr(packages=on, interruptionBudget={"count": 1})

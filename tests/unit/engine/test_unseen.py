@@ -1,4 +1,6 @@
-"""Every node that does not move has a visible cause that says who can mend it (JOB-15b, ROL-3a, ROL-13a to ROL-20a, CON-16a)."""
+"""Every node that does not move has a visible cause that says who can mend it (JOB-15b, ROL-3a, ROL-13a to ROL-20a,
+CON-16a).
+"""
 
 from typing import Any
 
@@ -211,7 +213,9 @@ def test_the_reason_of_a_paused_or_disabled_cr_is_that_and_not_its_predecessor(o
 @pytest.mark.parametrize("interrupt", [None, {"type": "noop"}])
 @pytest.mark.parametrize("what", ["node", "ConfigMap"])
 def test_status_is_not_written_for_a_node_that_cannot_be_written(what: str, interrupt: dict[str, Any] | None) -> None:
-    """ROL-20a, CON-6: its pick and its runs, new at each try, were published each second, and each write asked for the next pass."""
+    """ROL-20a, CON-6: its pick and its runs, new at each try, were published each second, and each write asked for the
+    next pass.
+    """
     world = World("n1", "n2")
     world.cr(packages={"aa": package(interrupt=interrupt)}, interruptionBudget={"count": 1})
     for name in world.nodes:
@@ -249,7 +253,9 @@ def test_a_node_whose_writes_are_refused_is_named() -> None:
 
 
 def test_a_node_whose_metadata_configmap_is_refused_is_named() -> None:
-    """ROL-20a, LIF-12: a quota, say; the ConfigMap comes before the entry and the Job, so nothing happens on the node."""
+    """ROL-20a, LIF-12: a quota, say; the ConfigMap comes before the entry and the Job, so nothing
+    happens on the node.
+    """
     world = World("n1", "n2")
     world.cr(packages={"aa": package()})
     name = keys.node_metadata_configmap_name(cr=CR_NAME, node="n1")
@@ -303,7 +309,9 @@ def coinciding() -> World:
 
 @pytest.mark.parametrize("first", ["gpu", "gpu-node"])
 def test_the_first_whose_turn_it_is_has_the_name(first: str) -> None:
-    """CON-16a: whoever is planned first; the other says who has it and how to get out, and holds back nobody before it."""
+    """CON-16a: whoever is planned first; the other says who has it and how to get out, and holds
+    back nobody before it.
+    """
     world = coinciding()
     world.settle(first)
     world.run()
@@ -322,7 +330,9 @@ def test_the_first_whose_turn_it_is_has_the_name(first: str) -> None:
     [("AlreadyExists", "ConfigMapTaken"), ("Invalid", "ConfigMapRefused"), (None, "ConfigMapTaken")],
 )
 def test_a_configmap_that_cannot_be_written_stalls_until_somebody_mends_it(answer: str | None, reason: str) -> None:
-    """ROL-22a, CON-16, CHG-5a: one made by hand has not the label by which ours are seen; only the refusal tells of it."""
+    """ROL-22a, CON-16, CHG-5a: one made by hand has not the label by which ours are seen; only the
+    refusal tells of it.
+    """
     world = World("n1")
     name = "tuning-kernel-1.0.0"
     if answer is None:

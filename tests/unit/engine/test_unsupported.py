@@ -145,7 +145,9 @@ class Refusing(World):
 
 
 def test_a_changed_configuration_that_is_refused_takes_no_node_out_of_service() -> None:
-    """CHG-5a, INT-1: the last stage's Job was still there, so the nodes were picked and cordoned before the answer came, and stayed so."""
+    """CHG-5a, INT-1: the last stage's Job was still there, so the nodes were picked and cordoned before the answer
+    came, and stayed so.
+    """
     world = Refusing("n1", "n2")
     owing: dict[str, Any] = {"configInterrupts": {"a": {"type": "reboot"}}}
     world.cr(packages={"kernel": package(configMap={"a": "1"}, **owing)})
@@ -164,7 +166,9 @@ def test_a_changed_configuration_that_is_refused_takes_no_node_out_of_service() 
 
 
 def test_a_changed_configuration_waits_while_its_package_has_a_fault() -> None:
-    """CHG-1, LIF-4: nodes went back to `config` for what could not start, and were interrupted for nothing once it was taken back."""
+    """CHG-1, LIF-4: nodes went back to `config` for what could not start, and were interrupted for nothing once it was
+    taken back.
+    """
     world = World("n1")
     owing: dict[str, Any] = {"configInterrupts": {"a": {"type": "reboot"}}}
     world.cr(packages={"kernel": package(configMap={"a": "1"}, **owing)})

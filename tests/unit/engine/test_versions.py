@@ -44,7 +44,9 @@ def test_an_increase_upgrades_and_a_decrease_applies(have: str, want: str, stage
 
 
 def test_the_entry_is_written_on_every_node_that_has_an_older_one() -> None:
-    """CHG-6: in whatever state, and also where the batch has not come yet; a node without any entry is applied to later."""
+    """CHG-6: in whatever state, and also where the batch has not come yet; a node without any entry is applied to
+    later.
+    """
     world = World("n1", "n2", "n3")
     world.cr(packages={"kernel": package()}, interruptionBudget={"count": 3})
     world.settle()
@@ -128,7 +130,9 @@ def mistyped(**fields: Any) -> World:
 
 
 def test_going_back_from_a_version_whose_image_is_not_there_runs_nothing() -> None:
-    """CHG-6, B73: no stage of it ever ran, so the host is as it was; a reboot of each node would be a high price for a typing error."""
+    """CHG-6, B73: no stage of it ever ran, so the host is as it was; a reboot of each node would be a high price for a
+    typing error.
+    """
     reboot = {"interrupt": {"type": "reboot"}}
     world = mistyped(**reboot)
     assert world.nodes["n1"].spec.unschedulable
@@ -248,7 +252,9 @@ def test_unknown_keys_of_an_entry_survive() -> None:
 
 
 def test_a_generation_of_a_former_cr_does_not_send_a_package_back_for_ever() -> None:
-    """CHG-6, CHG-13: deleted in mid-upgrade and made anew with the old version, its generation is below that of the other entry."""
+    """CHG-6, CHG-13: deleted in mid-upgrade and made anew with the old version, its generation is below that of the
+    other entry.
+    """
     world = World("n1")
     world.cr(packages={"kernel": package("1.2.0")})
     key = keys.node_state_key(CR_NAME)
@@ -265,7 +271,9 @@ def test_a_generation_of_a_former_cr_does_not_send_a_package_back_for_ever() -> 
 @pytest.mark.parametrize("former", ["none", "complete", "failed"])
 @pytest.mark.parametrize("then", ["uninstall", "deletion", "lower version"])
 def test_what_ran_last_is_what_the_host_has_for_a_cr_made_anew_too(former: str, then: str) -> None:
-    """CHG-7, CHG-11, CHG-6 with CHG-13: the failed upgrade is undone, whatever generations a former CR of that name had reached."""
+    """CHG-7, CHG-11, CHG-6 with CHG-13: the failed upgrade is undone, whatever generations a former CR of that name had
+    reached.
+    """
     way_out = {"enabled": True}
     world = at("1.0.0", uninstall=way_out)
     if former != "none":

@@ -1,4 +1,7 @@
-"""A pass costs what changed, and misses nothing that did (LIF-2, B161). `histories` holds every plan against a new engine's."""
+"""A pass costs what changed, and misses nothing that did (LIF-2, B161).
+
+`histories` holds every plan against a new engine's.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

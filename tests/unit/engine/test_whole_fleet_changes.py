@@ -1,4 +1,6 @@
-"""What concerns every node at once is worked out over several passes, and comes to what a single pass would have made of it."""
+"""What concerns every node at once is worked out over several passes, and comes to what a single pass would have made
+of it.
+"""
 
 from collections import Counter
 from collections.abc import Callable

@@ -1,4 +1,6 @@
-"""Whose reboot it was, with `REAPPLY_ON_REBOOT`: the NodeWright's own, another NodeWright's or nobody's (RTR-5, RTR-6)."""
+"""Whose reboot it was, with `REAPPLY_ON_REBOOT`: the NodeWright's own, another NodeWright's or
+nobody's (RTR-5, RTR-6).
+"""
 
 from typing import Any
 
@@ -14,7 +16,9 @@ def interrupts(world: World) -> list[str]:
 
 
 def test_reboots_of_two_nodewrights_do_not_call_for_each_other() -> None:
-    """RTR-6: each reboots the node once; what the other's reboot undid is applied again, without a reboot of its own for it."""
+    """RTR-6: each reboots the node once; what the other's reboot undid is applied again, without a reboot of its own
+    for it.
+    """
     world = world_of("n1")
     for priority, name in enumerate(("kernel", "driver"), 1):
         world.cr(name, packages={name: package(interrupt={"type": "reboot"})}, priority=priority)
@@ -33,7 +37,9 @@ def test_reboots_of_two_nodewrights_do_not_call_for_each_other() -> None:
 
 
 def test_a_reboot_of_somebody_else_is_no_own_one_while_what_was_reapplied_waits() -> None:
-    """RTR-5, RTR-6: the first change is the interrupt's, the second is nobody's; a pause between them makes no difference."""
+    """RTR-5, RTR-6: the first change is the interrupt's, the second is nobody's; a pause between them makes no
+    difference.
+    """
     world = world_of("n1")
     world.cr(packages={"kernel": package(interrupt={"type": "reboot"}), "plain": package()})
     next_interrupt(world, "interrupt")
@@ -56,7 +62,9 @@ def test_a_reboot_of_somebody_else_is_no_own_one_while_what_was_reapplied_waits(
 
 
 def test_a_reboot_after_a_service_was_restarted_is_no_own_one() -> None:
-    """RTR-5: who reboots a node to mend its post-interrupt stage gets everything again, also where the package would reboot by itself."""
+    """RTR-5: who reboots a node to mend its post-interrupt stage gets everything again, also where the package would
+    reboot by itself.
+    """
     world = world_of("n1")
     restart = {"type": "service", "services": ["kubelet"]}
     for value in ("1", "2"):
@@ -132,7 +140,9 @@ def test_what_is_to_be_uninstalled_after_something_else_is_not_forgotten_by_a_re
 
 
 def test_what_older_software_installed_is_still_on_the_host_after_its_reboot() -> None:
-    """RTR-6, CHG-6: it wrote no generation, by which a package that waits to be applied again is told from one that never was there."""
+    """RTR-6, CHG-6: it wrote no generation, by which a package that waits to be applied again is told from one that
+    never was there.
+    """
     world = world_of("n1")
     kernel: dict[str, Any] = {"interrupt": {"type": "reboot"}}
     world.cr(packages={"kernel": package(**kernel)})

@@ -1,4 +1,6 @@
-"""What a pass costs grows with the packages of a node, not with their square: counted in instructions of the engine, not in time."""
+"""What a pass costs grows with the packages of a node, not with their square: counted in instructions of the engine,
+not in time.
+"""
 
 import sys
 from collections.abc import Callable
@@ -62,7 +64,10 @@ def chain(count: int) -> World:
     ],
 )
 def test_ten_times_the_packages_cost_a_pass_ten_times_as_much(made: Callable[[int], World]) -> None:
-    """Design: every Job, pod and entry of a node is looked at once in a pass. It was once for each package, or each Job."""
+    """Design: every Job, pod and entry of a node is looked at once in a pass.
+
+    It was once for each package, or each Job.
+    """
     worlds = made(12), made(120)
     assert all(world.jobs for world in worlds)
     few, many = (instructions(world.plan) for world in worlds)

@@ -1,4 +1,5 @@
-"""A cluster with one operator: plans of the engine carried out in the executor's order, as far as the test lets it live.
+"""A cluster with one operator: plans of the engine carried out in the executor's order, as far as the test lets it
+live.
 
 `World` is what tests use: `world.cr(...)`, `world.settle()`, `world.turn()`, and then what is on the nodes.
 """

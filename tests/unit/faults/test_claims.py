@@ -327,7 +327,9 @@ def test_what_ran_twice_beside_itself_too_often_or_out_of_order_is_noticed(story
 
 
 def test_a_pod_that_came_as_the_api_server_died_may_have_a_twin_and_no_other_pod_may(story: Story) -> None:
-    """The Job controller that never had the answer makes another pod of the Job; a second Job would be the operator's doing."""
+    """The Job controller that never had the answer makes another pod of the Job; a second Job would be the operator's
+    doing.
+    """
     for second, excused in (("job-1", True), ("job-2", False)):
         host = Host(story)
         first, twin = f"{second}-first", f"{second}-twin"
@@ -360,7 +362,9 @@ def test_a_twin_may_start_before_the_pod_that_came_as_the_api_server_died(
 
 
 def test_a_pod_may_run_again_on_another_node_of_that_name_and_on_no_other(story: Story) -> None:
-    """A node that comes back under its name starts what is still bound to it; on one that stayed nobody starts a pod twice."""
+    """A node that comes back under its name starts what is still bound to it; on one that stayed nobody starts a pod
+    twice.
+    """
     story.node("a", "apply/in_progress/1")
     story.job("a", "apply", "1", "Complete")
     host = Host(story)

@@ -82,7 +82,9 @@ def test_what_is_there_under_the_new_prefix_stays() -> None:
 
 
 def test_what_was_uninstalled_since_does_not_come_back_with_the_old_copies() -> None:
-    """MIG-4, CHG-11: the NodeWright was deleted with its packages, and is mirrored anew since the Skyhook is still there."""
+    """MIG-4, CHG-11: the NodeWright was deleted with its packages, and is mirrored anew since the Skyhook is still
+    there.
+    """
     before = written(old_node(state=STATE, cordon_fleet="true"), adopt(old_node(state=STATE), {"fleet"}))
     for key in ("nodeState_fleet", "status_fleet"):  # RTR-2: the version stays on a node that was ever touched
         del before.metadata.annotations[f"{NEW}/{key}"]
@@ -91,7 +93,9 @@ def test_what_was_uninstalled_since_does_not_come_back_with_the_old_copies() -> 
 
 
 def test_a_cordon_that_somebody_set_since_is_not_taken_for_the_old_operators() -> None:
-    """MIG-4, CHG-11, INT-3: the NodeWright was deleted and is mirrored anew; nor is a node ignored again that somebody has released."""
+    """MIG-4, CHG-11, INT-3: the NodeWright was deleted and is mirrored anew; nor is a node ignored again that somebody
+    has released.
+    """
     first = node(
         annotations={f"{OLD}/nodeState_fleet": STATE, f"{OLD}/version_fleet": "v1", f"{OLD}/cordon_fleet": "true"},
         labels={f"{OLD}/ignore": "true"},
@@ -103,7 +107,9 @@ def test_a_cordon_that_somebody_set_since_is_not_taken_for_the_old_operators() -
 
 
 def test_a_nodewright_that_follows_its_skyhook_only_later_has_its_nodes_taken_over() -> None:
-    """MIG-1, MIG-4: it was made by hand and waited on the node; then it got `mirrored-from`, as the event `MirrorBlocked` says."""
+    """MIG-1, MIG-4: it was made by hand and waited on the node; then it got `mirrored-from`, as the event
+    `MirrorBlocked` says.
+    """
     before = old_node(state=STATE)
     before.metadata.annotations.update({f"{NEW}/status_fleet": "waiting", f"{NEW}/version_fleet": "v1"})
     plan = adopt(before, {"fleet"})
@@ -236,7 +242,9 @@ def copied(state: str) -> Any:
     [("1.2", "1.2.0"), ("1", "1.0.0"), ("v1.2.3", "1.2.3"), ("535.104.05", "535.104.5"), ("v1.2-rc1", "1.2.0-rc1")],
 )
 def test_a_version_that_is_corrected_in_the_new_spec_is_what_the_node_has(old: str, new: str) -> None:
-    """MIG-1a, MIG-4: its entry could not be read, and the node read `unknown`: the way out of a refused Skyhook ended there."""
+    """MIG-1a, MIG-4: its entry could not be read, and the node read `unknown`: the way out of a refused Skyhook ended
+    there.
+    """
     state = {f"tuning|{old}": entry(old, own=[1, {"a": None}])}
     assert json.loads(copied(json.dumps(state))) == {f"tuning|{new}": entry(new, own=[1, {"a": None}])}
 
@@ -268,7 +276,9 @@ def test_all_other_node_state_is_copied_to_the_letter(state: str) -> None:
 
 
 def test_what_the_old_operator_began_to_install_is_uninstalled_when_asked_for() -> None:
-    """MIG-4, CHG-7, CHG-11: its entry read as a note of what is due, and the host kept what was there of the package."""
+    """MIG-4, CHG-7, CHG-11: its entry read as a note of what is due, and the host kept what was
+    there of the package.
+    """
     begun, other = entry("1.0.0", stage="apply", state="in_progress"), {**entry("2.0.0"), "name": "other"}
     state = copied(json.dumps({"tuning|1.0.0": begun, "other|2.0.0": other}))
     assert json.loads(state) == {"tuning|1.0.0": {**begun, "generation": 1}, "other|2.0.0": other}

@@ -120,7 +120,9 @@ async def test_a_change_that_is_taken_back_is_told_on_the_nodewright() -> None:
 
 
 async def test_a_mirror_that_the_api_server_refuses_is_tried_again_ever_later() -> None:
-    """MIG-1: a policy engine that mends its rule, or starts only now, keeps the Skyhook waiting for as short a time as it was away."""
+    """MIG-1: a policy engine that mends its rule, or starts only now, keeps the Skyhook waiting for as short a time as
+    it was away.
+    """
     world = World({"packages": PACKAGES})
     world.api.fail_always("create", "nodewrights/fleet", refusal(Forbidden, 403, "no by policy"))
     waits = [(await world.mirroring.skyhook("fleet")).requeue_after for _ in range(8)]

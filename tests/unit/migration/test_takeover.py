@@ -1,6 +1,8 @@
-"""Taking over a fleet in every state an old operator leaves behind, killed before any write: the same end, at most two writes a node.
+"""Taking over a fleet in every state an old operator leaves behind, killed before any write: the same end, at most two
+writes a node.
 
-On a fake API server, with the operator's own way of writing nodes; each life has fresh stores and remembers nothing (MIG-3 to MIG-5).
+On a fake API server, with the operator's own way of writing nodes; each life has fresh stores and remembers nothing
+(MIG-3 to MIG-5).
 """
 
 import copy
@@ -121,7 +123,9 @@ class Life:
 
 
 def fleet() -> Api:
-    """A node of each kind, two NodeWrights that were mirrored, one that was not, ConfigMaps and pods of the old operator."""
+    """A node of each kind, two NodeWrights that were mirrored, one that was not, ConfigMaps and pods of the old
+    operator.
+    """
     api = Api()
     done = '{"a|1.0.0":{"name":"a","version":"1.0.0","stage":"config","state":"complete"}}'
     states = {
@@ -265,7 +269,9 @@ def skyhook(name: str, status: str, version: str) -> bytes:
 
 
 async def test_while_one_skyhook_holds_nothing_is_written_and_it_looks_again_in_20_seconds() -> None:
-    """MIG-3: said once in the log and in events, of the Skyhook and of each NodeWright; all are planned again when it ends."""
+    """MIG-3: said once in the log and in events, of the Skyhook and of each NodeWright; all are planned again when it
+    ends.
+    """
     api = fleet()
     life = Life(api, delay=0.0)
     life.kinds.skyhooks.observe(skyhook("third", "in_progress", "5"))
@@ -310,7 +316,10 @@ async def test_what_an_old_operator_did_on_new_nodes_while_it_was_back_does_not_
 
 
 async def test_a_node_that_joins_while_the_old_operator_is_at_work_again_is_left_to_it() -> None:
-    """MIG-3, MIG-4: the two run beside each other. With a Status of this one the node would count as seen, and all would run again."""
+    """MIG-3, MIG-4: the two run beside each other.
+
+    With a Status of this one the node would count as seen, and all would run again.
+    """
     api = fleet()
     await Life(api).run()
     api.put(resources.NODE, {"metadata": {"name": "joined"}, "spec": {}, "status": {}})
@@ -341,8 +350,9 @@ async def test_a_new_node_with_the_old_ignore_label_is_ignored_before_anything_r
 
 
 async def test_no_nodewright_begins_on_an_ignored_node_before_its_label_was_copied() -> None:
-    """MIG-4, ROL-2: one that was never a Skyhook goes on once nothing holds, while the others' nodes are still taken over. It has
-    written its Status on them meanwhile."""
+    """MIG-4, ROL-2: one that was never a Skyhook goes on once nothing holds, while the others' nodes are still taken
+    over. It has written its Status on them meanwhile.
+    """
     api = fleet()
     node = api.objects["nodes", "ignored"]
     node["metadata"]["annotations"][f"{NEW}/status_own"] = "waiting"
@@ -416,7 +426,10 @@ async def test_somebody_who_writes_in_that_very_moment_is_not_overwritten() -> N
 
 @pytest.mark.parametrize("enabled", [False, True])
 async def test_what_a_deleted_nodewright_never_touched_is_taken_over(enabled: bool) -> None:
-    """MIG-1, MIG-4: it stood in the Skyhook's way, waited there and was renamed. What can be uninstalled may have been."""
+    """MIG-1, MIG-4: it stood in the Skyhook's way, waited there and was renamed.
+
+    What can be uninstalled may have been.
+    """
     api = fleet()
     cr = api.objects["nodewrights", "fleet"]
     cr["spec"] = {"packages": {"a": {"version": "1.0.0", "image": "a", "uninstall": {"enabled": enabled}}}}
@@ -429,7 +442,9 @@ async def test_what_a_deleted_nodewright_never_touched_is_taken_over(enabled: bo
 
 
 async def test_each_takeover_has_its_whole_time_in_which_the_old_operator_can_be_put_back() -> None:
-    """MIG-5: it was back for a week and went on; at the next attempt its copies went the moment they had been taken over."""
+    """MIG-5: it was back for a week and went on; at the next attempt its copies went the moment they had been taken
+    over.
+    """
     api = fleet()
     await Life(api).run()
     stamp = f"{NEW}/legacy-migrated-at"
@@ -480,8 +495,9 @@ async def test_nodes_that_join_with_the_old_ignore_label_keep_no_old_copies_aliv
 
 @pytest.mark.parametrize("version", [True, False])
 async def test_the_old_copies_go_with_the_last_object_of_their_name(version: bool) -> None:
-    """MIG-5: a NodeWright that is deleted before they were due left them on the nodes for ever, conditions too; also where the old
-    operator gave no version."""
+    """MIG-5: a NodeWright that is deleted before they were due left them on the nodes for ever, conditions too; also
+    where the old operator gave no version.
+    """
     api = fleet()
     for (plural, _), each in api.objects.items():
         if plural == "nodes" and not version:
@@ -512,7 +528,9 @@ async def test_the_old_copies_go_with_the_last_object_of_their_name(version: boo
 
 
 async def test_a_node_that_somebody_no_longer_ignores_is_not_ignored_again_by_the_next_takeover() -> None:
-    """MIG-4, ROL-2: the label came with the first one; a Skyhook that is taken over later brings its own keys and nothing else."""
+    """MIG-4, ROL-2: the label came with the first one; a Skyhook that is taken over later brings its own keys and
+    nothing else.
+    """
     api = fleet()
     del api.objects["nodewrights", "other"]
     node = api.objects["nodes", "complete"]
@@ -531,7 +549,9 @@ async def test_a_node_that_somebody_no_longer_ignores_is_not_ignored_again_by_th
 
 
 async def test_a_stage_of_the_old_operator_that_still_runs_ends_before_its_nodewright_begins() -> None:
-    """MIG-4: a Skyhook reads paused, or is deleted, while its pod works on the host; the same stage would run beside it."""
+    """MIG-4: a Skyhook reads paused, or is deleted, while its pod works on the host; the same stage would run beside
+    it.
+    """
     api = fleet()
     metadata = {"name": "at-work", "namespace": "skyhook", "labels": {f"{OLD}/name": "fleet"}}
     spec = {"nodeName": "applying", "initContainers": [{"name": "step"}]}
@@ -556,7 +576,9 @@ async def test_a_stage_of_the_old_operator_that_still_runs_ends_before_its_nodew
 
 @pytest.mark.parametrize("steps", [["step"], []])
 async def test_an_old_pod_without_steps_to_run_keeps_nobody_waiting(steps: list[str]) -> None:
-    """MIG-4, MIG-5: only steps work on the host, and old pods are there until the prune, whatever their main container does."""
+    """MIG-4, MIG-5: only steps work on the host, and old pods are there until the prune, whatever their main container
+    does.
+    """
     api = fleet()
     metadata = {"name": "idle", "namespace": "skyhook", "labels": {f"{OLD}/name": "fleet"}}
     ended = [{"name": step, "state": {"terminated": {"exitCode": 0}}} for step in steps]
@@ -575,7 +597,9 @@ def stamped(api: Api) -> set[str]:
 
 
 async def test_a_nodewright_has_its_finalizer_before_the_first_copy() -> None:
-    """CHG-11, LIF-2: one that was deleted while a node could not be written left its copies on the others, a cordon among them."""
+    """CHG-11, LIF-2: one that was deleted while a node could not be written left its copies on the others, a cordon
+    among them.
+    """
     api = fleet()
     api.fail_always("patch", "nodes/applying", refusal(Forbidden, 403))
     await Life(api).run()

@@ -1,4 +1,7 @@
-"""The queries of dashboard and alert rules, and which metrics and labels they name. No parser: enough for the queries that are here."""
+"""The queries of dashboard and alert rules, and which metrics and labels they name.
+
+No parser: enough for the queries that are here.
+"""
 
 import json
 import re

@@ -1,4 +1,6 @@
-"""One cluster for the executor's tests: a fake API server, the real stores, and an executor whose wishes for passes are recorded."""
+"""One cluster for the executor's tests: a fake API server, the real stores, and an executor whose wishes for passes are
+recorded.
+"""
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

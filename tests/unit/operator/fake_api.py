@@ -1,4 +1,5 @@
-"""A small API server in memory: enough of the patch types, versions and preconditions to prove what the executor's writes mean.
+"""A small API server in memory: enough of the patch types, versions and preconditions to prove what the executor's
+writes mean.
 
 It keeps a log of requests, and answers the next requests with what a test puts into `faults`.
 """
@@ -34,7 +35,7 @@ class FakeApi:
         self.delays: Callable[[str, str], float] = lambda _verb, _where: 0.0
         self._version = 100
 
-    # --- the client's methods -----------------------------------------------------------------------------------------------
+    # --- the client's methods -----------------------------------------------------------------------------------------
 
     async def get(self, resource: Resource, name: str, *, namespace: str | None = None) -> bytes:
         await self._begin("get", f"{resource.plural}/{name}", None)
@@ -84,7 +85,7 @@ class FakeApi:
         del self.objects[resource.plural, name]
         return b'{"kind":"Status","status":"Success"}'
 
-    # --- for tests ----------------------------------------------------------------------------------------------------------
+    # --- for tests ----------------------------------------------------------------------------------------------------
 
     def put(self, resource: Resource, body: Any) -> dict[str, Any]:
         """Store an object as somebody else's write; it gets a UID and a version."""
@@ -114,7 +115,7 @@ class FakeApi:
         """Raise `error` at each such request."""
         self.faults.append(lambda v, w: error if v == verb and w.startswith(where) else None)
 
-    # --- within -------------------------------------------------------------------------------------------------------------
+    # --- within -------------------------------------------------------------------------------------------------------
 
     async def _begin(self, verb: str, where: str, body: Any) -> None:
         self.log.append((verb, where, copy.deepcopy(body)))

@@ -1,4 +1,6 @@
-"""NodeWrights and DeploymentPolicies for laws: sound ones that use every field, and what becomes of them when something is changed."""
+"""NodeWrights and DeploymentPolicies for laws: sound ones that use every field, and what becomes of them when something
+is changed.
+"""
 
 import copy
 import json
@@ -205,8 +207,9 @@ NASTY: Final = st.one_of(
     st.builds(_deep, st.sampled_from([3, 60, 200]), st.sampled_from(["list", "map"])),
 ).map(copy.deepcopy)
 FIELDS: Final = [
-    "name", "version", "values", "value", "percent", "count", "key", "operator", "effect", "services", "apply", "enabled",
-    "timeout", "fixed", "strategy", "budget", "selector", "fieldRef", "optional", "divisor", "unknown", "", "a/b", "Tuning",
+    "name", "version", "values", "value", "percent", "count", "key", "operator", "effect", "services", "apply",
+    "enabled", "timeout", "fixed", "strategy", "budget", "selector", "fieldRef", "optional", "divisor", "unknown", "",
+    "a/b", "Tuning",
 ]  # fmt: skip
 
 
@@ -220,7 +223,9 @@ def _places(value: Json, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
 
 @st.composite
 def changed(draw: st.DrawFn, sound: st.SearchStrategy[Json]) -> Json:
-    """A sound one with up to three changes anywhere: something else there, nothing there, one field more, a key spelt otherwise."""
+    """A sound one with up to three changes anywhere: something else there, nothing there, one field more, a key spelt
+    otherwise.
+    """
     spec = copy.deepcopy(draw(sound))
     for _ in range(draw(st.sampled_from([0, 1, 1, 1, 2, 3]))):
         path = draw(st.sampled_from(_places(spec)))

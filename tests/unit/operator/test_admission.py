@@ -289,7 +289,9 @@ async def test_a_policy_that_a_nodewright_names_stays() -> None:
 
 
 async def test_whoever_named_a_policy_a_moment_ago_counts_and_who_just_went_does_not() -> None:
-    """ADM-22: `kubectl apply` of a NodeWright and `kubectl delete` of its policy right behind; the watch is a moment late."""
+    """ADM-22: `kubectl apply` of a NodeWright and `kubectl delete` of its policy right behind; the watch is a moment
+    late.
+    """
     cluster = Cluster()
     cluster.on_its_way.append(lambda: cluster.nodewright("demo", deploymentPolicy="slow"))
     assert not (await cluster.ask(kind=POLICY, old=policy({}))).allowed

@@ -1,7 +1,7 @@
 """Anything that can be sent to the webhooks' port gets an answer in time, and never a 500 (ADM-26).
 
-The real handlers behind the real server over TLS; bodies are bytes, reviews with something changed in them, and reviews of generated
-objects. `FUZZ_EXAMPLES=20000` looks for longer.
+The real handlers behind the real server over TLS; bodies are bytes, reviews with something changed in them, and reviews
+of generated objects. `FUZZ_EXAMPLES=20000` looks for longer.
 """
 
 import asyncio

@@ -1,7 +1,8 @@
-"""Laws of admission, on generated objects: no failure whatever comes, and schema, webhook, `lint` and engine agree (ADM-26).
+"""Laws of admission, on generated objects: no failure whatever comes, and schema, webhook, `lint` and engine agree
+(ADM-26).
 
-Sound objects that use every field, with something changed somewhere (`generated_objects`), and shapes that a schema allows or nearly
-allows. `FUZZ_EXAMPLES=20000` looks for longer.
+Sound objects that use every field, with something changed somewhere (`generated_objects`), and shapes that a schema
+allows or nearly allows. `FUZZ_EXAMPLES=20000` looks for longer.
 """
 
 import asyncio
@@ -100,7 +101,9 @@ KINDS = sorted(SCHEMAS)
 
 @dataclass
 class Judgement:
-    """What became of a document on its way: pruned, defaulted and checked by the schema, mutated, judged; and beside that, linted."""
+    """What became of a document on its way: pruned, defaulted and checked by the schema, mutated, judged; and beside
+    that, linted.
+    """
 
     schema: list[str]
     webhook: list[str]
@@ -190,7 +193,10 @@ def test_the_same_of_whatever_a_schema_nearly_allows(given_: tuple[str, Any]) ->
 def test_an_update_that_changes_the_spec_is_judged_as_a_new_object(
     given_: tuple[dict[str, Any], dict[str, Any]],
 ) -> None:
-    """ADM-24: only what leaves the spec alone may keep its faults. The policy that was there may be gone since (ADM-2)."""
+    """ADM-24: only what leaves the spec alone may keep its faults.
+
+    The policy that was there may be gone since (ADM-2).
+    """
     old, new = given_
     found = judged(new["kind"], new, old)
     if found.is_let_in and (found.stored.get("spec") or {}) != (old.get("spec") or {}):

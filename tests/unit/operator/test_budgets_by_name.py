@@ -25,7 +25,10 @@ def by_budgets(*causes: str) -> ApiError:
     ],
 )
 async def test_a_budget_that_refuses_is_named(cause: str, named: str) -> None:
-    """INT-8: without its name somebody has to look for it among all budgets. Its numbers are left out: each change would be a write."""
+    """INT-8: without its name somebody has to look for it among all budgets.
+
+    Its numbers are left out: each change would be a write.
+    """
     _, memory, _ = await evict(by_budgets(cause))
     answer = memory.answers.refused(0)[eviction_key(POD, delete=False)]
     assert answer.text == f"Cannot evict pod as it would violate the pod's disruption budget.{named}"

@@ -36,7 +36,9 @@ class NoticeBoard:
 
 @pytest.mark.parametrize("write", ["patch", "delete", "refresh"])
 async def test_a_404_that_is_no_word_of_the_api_server_takes_no_node_for_gone(write: str) -> None:
-    """ROL-19: its slot would be free and a barrier open, and the store believes nothing of a dead node for ten minutes."""
+    """ROL-19: its slot would be free and a barrier open, and the store believes nothing of a dead
+    node for ten minutes.
+    """
     store = Store(Node)
     store.apply(node("old", "5"))
     cluster, target = Cluster(cast(Client, NoticeBoard())), Target(api_resources.NODE, store, "n1", uid="old")

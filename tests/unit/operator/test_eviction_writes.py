@@ -66,7 +66,9 @@ async def test_a_conflict_over_a_budget_is_a_refusal_that_is_tried_again() -> No
 
 
 async def test_a_404_that_is_no_word_about_the_pod_is_a_refusal_that_is_tried_again() -> None:
-    """INT-7: a proxy's page, or a server without evictions; the drain waited for a pod that nobody had asked to leave."""
+    """INT-7: a proxy's page, or a server without evictions; the drain waited for a pod that nobody
+    had asked to leave.
+    """
     wait, memory, evicted = await evict(api_error(Status(message="404 page not found"), code=404))
     assert wait == pytest.approx(10, abs=1)
     assert "w" not in evicted

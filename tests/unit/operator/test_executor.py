@@ -1,4 +1,6 @@
-"""What the executor does with a plan: order, parallel writes, events, numbers; against a fake API server and real stores."""
+"""What the executor does with a plan: order, parallel writes, events, numbers; against a fake API server and real
+stores.
+"""
 
 import anyio
 import pytest
@@ -28,7 +30,7 @@ pytestmark = pytest.mark.looptime
 EVENT = Event(EventType.NORMAL, "Apply", "apply", "done")
 
 
-# --- order --------------------------------------------------------------------------------------------------------------------
+# --- order ------------------------------------------------------------------------------------------------------------
 
 
 async def test_a_nodes_writes_go_in_the_order_of_the_plan(bench: Bench) -> None:
@@ -65,7 +67,9 @@ async def test_a_nodes_writes_go_in_the_order_of_the_plan(bench: Bench) -> None:
 async def test_who_writes_elsewhere_on_the_objects_all_the_time_keeps_no_write_of_ours_away(
     bench: Bench, *, watched: bool
 ) -> None:
-    """CON-11, LIF-4: an annotation of other software before each request, whether its watch event comes before our answer or not."""
+    """CON-11, LIF-4: an annotation of other software before each request, whether its watch event comes before our
+    answer or not.
+    """
     bench.add_cr()
     node = bench.add_node()
 
@@ -137,7 +141,9 @@ async def test_the_finalizer_stays_while_a_write_of_the_pass_failed(bench: Bench
 async def test_the_finalizer_stays_while_a_node_has_the_crs_label_that_the_cache_has_not_heard_of(
     bench: Bench, known: bool
 ) -> None:
-    """LIF-2, CHG-11: the watch of a new leader is behind, and nobody would release the cordon that the one before it has set."""
+    """LIF-2, CHG-11: the watch of a new leader is behind, and nobody would release the cordon that the one before it
+    has set.
+    """
     bench.add_cr()
     await apply(bench, Plan(finalizer=FinalizerChange.ADD))
     if known:
@@ -181,7 +187,7 @@ async def test_a_finalizer_that_another_sets_while_the_pass_writes_stays(bench: 
     assert "other/one" in bench.api.objects["nodewrights", "cr"]["metadata"]["finalizers"]
 
 
-# --- parallel writes, lateness ----------------------------------------------------------------------------------------------------
+# --- parallel writes, lateness ----------------------------------------------------------------------------------------
 
 
 async def test_a_slow_node_is_busy_with_its_pick_and_asks_for_a_pass_when_it_is_done(bench: Bench) -> None:
@@ -202,7 +208,9 @@ async def test_a_slow_node_is_busy_with_its_pick_and_asks_for_a_pass_when_it_is_
 async def test_what_happened_while_a_slow_node_was_busy_is_looked_at_at_once_though_a_part_of_its_writes_waits(
     bench: Bench,
 ) -> None:
-    """LIF-3, INT-7: passes meanwhile left the node out, so nothing else tells of it; the wait of what was refused is the plan's."""
+    """LIF-3, INT-7: passes meanwhile left the node out, so nothing else tells of it; the wait of what was refused is
+    the plan's.
+    """
     bench.add_cr()
     bench.api.delays = lambda _, where: 2.0 if where.startswith("nodes/") else 0.0
     bench.api.fail_always("create", "jobs/", refusal(Forbidden, 403, "exceeded quota"))
@@ -215,7 +223,9 @@ async def test_what_happened_while_a_slow_node_was_busy_is_looked_at_at_once_tho
 
 
 async def test_a_write_that_the_fence_kept_back_is_not_forgotten(bench: Bench) -> None:
-    """LIF-2, LIF-3: a process that was stopped for a moment finds its fence closed, and may find its lease renewed all the same."""
+    """LIF-2, LIF-3: a process that was stopped for a moment finds its fence closed, and may find its lease renewed all
+    the same.
+    """
     bench.add_cr()
     bench.api.fail_once("create", "jobs/", NotLeaderError("the lease was last renewed 11 s ago"))
     await apply(bench, Plan(nodes=(started(bench.add_node(), creates=(create(),)),)))
@@ -248,7 +258,7 @@ async def test_writes_that_have_not_begun_are_dropped_when_the_cr_is_edited(benc
     assert ("cr", 0.0, "stale") in bench.passes
 
 
-# --- events ---------------------------------------------------------------------------------------------------------------------
+# --- events -----------------------------------------------------------------------------------------------------------
 
 
 async def test_a_nodes_events_are_sent_once_its_patch_landed_and_not_otherwise(bench: Bench) -> None:
@@ -324,7 +334,7 @@ async def test_the_tally_counts_nodes_writes_and_jobs(bench: Bench) -> None:
     assert (applied.tally.nodes, applied.tally.writes, applied.tally.jobs) == (1, 2, 1)
 
 
-# --- numbers ------------------------------------------------------------------------------------------------------------------
+# --- numbers ----------------------------------------------------------------------------------------------------------
 
 
 async def test_the_number_of_a_written_pick_stays_taken_when_its_node_goes(bench: Bench) -> None:

@@ -1,4 +1,6 @@
-"""What the executor does with Jobs and ConfigMaps: races, refusals, deletions; against a fake API server and real stores."""
+"""What the executor does with Jobs and ConfigMaps: races, refusals, deletions; against a fake API server and real
+stores.
+"""
 
 import dataclasses
 from collections.abc import Mapping
@@ -36,7 +38,7 @@ pytestmark = pytest.mark.looptime
 EVENT = Event(EventType.NORMAL, "Apply", "apply", "done")
 
 
-# --- Jobs -----------------------------------------------------------------------------------------------------------------------
+# --- Jobs -------------------------------------------------------------------------------------------------------------
 
 
 async def test_a_create_without_an_answer_is_tried_again_under_the_same_name_and_finds_its_job(bench: Bench) -> None:
@@ -285,7 +287,9 @@ async def test_nothing_is_remembered_of_another_cr_of_the_same_name(bench: Bench
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Job"])
 async def test_a_failed_deletion_is_no_refusal_of_a_write_under_the_name(bench: Bench, kind: str) -> None:
-    """CHG-5a, JOB-15a: a package whose old ConfigMap cannot be deleted now is not held for one that cannot be written."""
+    """CHG-5a, JOB-15a: a package whose old ConfigMap cannot be deleted now is not held for one that
+    cannot be written.
+    """
     bench.add_cr()
     meta = {"name": "cm", "namespace": "nodewright", "labels": {keys.LABEL_NAME: "cr"}}
     bench.api.put(api_resources.CONFIG_MAP, {"metadata": meta, "data": {}})
@@ -305,7 +309,9 @@ async def test_a_failed_deletion_is_no_refusal_of_a_write_under_the_name(bench: 
 
 
 async def test_warnings_are_given_before_anything_is_awaited(bench: Bench) -> None:
-    """JOB-14, LIF-2: the plan counts them as given; the lease may be lost, or the pass cancelled, in the middle of its writes."""
+    """JOB-14, LIF-2: the plan counts them as given; the lease may be lost, or the pass cancelled, in the middle of its
+    writes.
+    """
     bench.add_cr()
     bench.api.fail_always("patch", "nodewrights/cr", NotLeaderError("the lease is lost"))
     await apply(bench, Plan(finalizer=FinalizerChange.ADD, events=(EVENT,)))
@@ -403,7 +409,7 @@ async def test_a_job_of_a_node_with_a_name_too_long_for_a_label_is_looked_at_as_
     assert "deletionTimestamp" in bench.api.objects["jobs", "j1"]["metadata"]
 
 
-# --- ConfigMaps -----------------------------------------------------------------------------------------------------------------
+# --- ConfigMaps -------------------------------------------------------------------------------------------------------
 
 
 def package_configmap(name: str = "cr-p-1", **data: str) -> Mapping[str, Any]:
@@ -448,7 +454,9 @@ async def test_a_package_whose_configmap_is_refused_does_not_start_and_the_other
 
 
 async def test_a_refusal_that_is_news_leaves_the_cordon_and_the_status_to_the_next_pass(bench: Bench) -> None:
-    """CHG-5a, ROL-22, INT-1: after a restart nodes were cordoned for the package and given back, and `Stalled` turned false and back."""
+    """CHG-5a, ROL-22, INT-1: after a restart nodes were cordoned for the package and given back, and `Stalled` turned
+    false and back.
+    """
     bench.add_cr()
     bench.api.fail_once("create", "configmaps/", refusal(Forbidden, 403, "exceeded quota"))
     plan = Plan(
@@ -466,7 +474,10 @@ async def test_a_refusal_that_is_news_leaves_the_cordon_and_the_status_to_the_ne
 
 
 async def test_a_configmap_whose_label_somebody_took_away_gets_it_back(bench: Bench) -> None:
-    """CON-16: without the label no watch tells of it, but it is the CR's own all the same. One of anybody else is never touched."""
+    """CON-16: without the label no watch tells of it, but it is the CR's own all the same.
+
+    One of anybody else is never touched.
+    """
     bench.add_cr()
     owner = {"apiVersion": keys.API_VERSION, "kind": "NodeWright", "name": "cr", "uid": "uid-cr", "controller": True}
     own = {"metadata": {"name": "cr-p-1", "ownerReferences": [owner]}, "data": {"a": "1", "b": "2"}}

@@ -1,4 +1,6 @@
-"""What the executor does with the writes of nodes: races, refusals, conditions; against a fake API server and real stores."""
+"""What the executor does with the writes of nodes: races, refusals, conditions; against a fake API server and real
+stores.
+"""
 
 from typing import Any
 
@@ -53,7 +55,7 @@ async def test_the_taint_that_goes_as_a_stage_ends_costs_no_further_request(benc
     assert [verb for verb, _, _ in bench.api.log if verb == "get"] == []
 
 
-# --- nodes: races and refusals ------------------------------------------------------------------------------------------------
+# --- nodes: races and refusals ----------------------------------------------------------------------------------------
 
 
 async def test_a_foreign_edit_of_our_key_is_noticed_read_live_and_planned_again(bench: Bench) -> None:
@@ -164,7 +166,7 @@ async def test_pictures_that_stay_old_end_in_backoff_not_in_a_spin(bench: Bench)
     assert [trigger for _, _, trigger in bench.passes] == ["stale"] * 5 + ["retry"]
 
 
-# --- conditions ---------------------------------------------------------------------------------------------------------------
+# --- conditions -------------------------------------------------------------------------------------------------------
 
 
 async def test_conditions_are_written_one_entry_a_type_and_removed_by_patch_delete(bench: Bench) -> None:
@@ -274,7 +276,7 @@ async def test_a_condition_that_a_node_has_twice_is_written_once_and_for_all(ben
     assert (len(bench.api.writes()), bench.passes) == (1, [])
 
 
-# --- a cordon that goes -------------------------------------------------------------------------------------------------------
+# --- a cordon that goes -----------------------------------------------------------------------------------------------
 
 MINE, OTHER = keys.cordon_key("cr"), keys.cordon_key("other")
 
@@ -295,7 +297,9 @@ def restless(bench: Bench, annotation: str) -> None:
 async def test_a_node_that_others_write_to_all_the_time_is_uncordoned(
     bench: Bench, annotation: str, opened: bool
 ) -> None:
-    """CON-11, INT-3, B49: no version that a pass has seen is the newest; a NodeWright that cordons meanwhile is noticed all the same."""
+    """CON-11, INT-3, B49: no version that a pass has seen is the newest; a NodeWright that cordons meanwhile is noticed
+    all the same.
+    """
     bench.add_cr()
     node = bench.add_node(metadata={"annotations": {MINE: "true"}}, spec={"unschedulable": True})
     restless(bench, annotation)
@@ -307,7 +311,7 @@ async def test_a_node_that_others_write_to_all_the_time_is_uncordoned(
     assert bench.passes == ([] if opened else [("cr", 0.0, "stale")])
 
 
-# --- requests that hung -------------------------------------------------------------------------------------------------------
+# --- requests that hung -----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(("seconds", "gone"), [(0.1, 2), (30.0, 1)])
@@ -331,7 +335,9 @@ async def test_after_a_request_that_hung_the_drain_is_planned_again_before_the_n
 
 
 async def test_after_a_request_that_hung_a_stage_is_planned_again_before_its_job_starts(bench: Bench) -> None:
-    """ROL-18, LIF-12: a reboot that somebody paused meanwhile does not begin; the entry is there, and its Job comes with the next plan."""
+    """ROL-18, LIF-12: a reboot that somebody paused meanwhile does not begin; the entry is there, and its Job comes
+    with the next plan.
+    """
     bench.add_cr()
     bench.api.delays = lambda verb, where: 30.0 if (verb, where) == ("patch", "nodes/n1") else 0.0
     await apply(bench, Plan(nodes=(started(bench.add_node(), creates=(create(),)),)))

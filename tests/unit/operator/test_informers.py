@@ -23,7 +23,9 @@ class Watched(FakeApi):
 
 
 async def test_orders_are_taken_in_as_they_come_and_what_happens_to_nodes_is_gathered() -> None:
-    """RTR-1, ROL-18: with both gathered, a taint was seen 50 ms before the `disable` that had been there first, and was removed."""
+    """RTR-1, ROL-18: with both gathered, a taint was seen 50 ms before the `disable` that had been there first, and was
+    removed.
+    """
     api = Watched()
     informers = Informers(cast("Client", api), namespace="nodewright", clock=SystemClock())
     async with anyio.create_task_group() as group:

@@ -18,7 +18,9 @@ PATHS = {"Skyhook": legacy.VALIDATE_SKYHOOK, "DeploymentPolicy": legacy.VALIDATE
 
 
 class Kinds:
-    """The legacy kinds, read, with one Skyhook that names a policy, and another that the watch brings a moment later."""
+    """The legacy kinds, read, with one Skyhook that names a policy, and another that the watch
+    brings a moment later.
+    """
 
     def __init__(self) -> None:
         self.skyhooks: Store[LegacyObject] = Store(LegacyObject)

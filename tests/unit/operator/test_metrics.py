@@ -232,7 +232,9 @@ def test_without_a_policy_the_strategy_is_fixed(registry: CollectorRegistry, met
 
 
 def test_a_policy_that_is_missing_keeps_its_name_in_the_labels(registry: CollectorRegistry) -> None:
-    """OBS-1, ROL-16: `legacy` is without a policy; the series of a rollout do not change their name while one is away."""
+    """OBS-1, ROL-16: `legacy` is without a policy; the series of a rollout do not change their name
+    while one is away.
+    """
     bench = make_bench()
     bench.add_cr("gpu", deploymentPolicy="gpu-rollout")
     publisher(DomainMetrics(registry, publish_legacy=False), bench.catalog)("gpu", STATUS)

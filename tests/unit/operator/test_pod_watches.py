@@ -44,8 +44,9 @@ async def test_stages_of_ours_on_a_drained_node_ask_for_no_pass() -> None:
 
 @pytest.mark.parametrize("is_ours", [True, False])
 async def test_a_pod_that_we_evicted_asks_for_a_pass_at_once_only_when_it_is_gone(is_ours: bool) -> None:
-    """LIF-3: of a node's drain each pod would cost a pass that has nothing to do. INT-5: one that somebody deletes may be what kept
-    the drain from starting, which goes on at once then."""
+    """LIF-3: of a node's drain each pod would cost a pass that has nothing to do. INT-5: one that somebody deletes may
+    be what kept the drain from starting, which goes on at once then.
+    """
     server, asked = ApiServer(), asyncio.Queue[tuple[str, bool]]()
     client = EmbeddedClient(server, user_agent="test")
     await client.create(POD, pod("web"), namespace="default")
@@ -116,7 +117,10 @@ async def test_old_news_of_a_node_is_none_once_its_pods_are_skipped() -> None:
 
 
 async def test_drains_that_are_stuck_keep_no_other_from_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
-    """INT-7, INT-9: beyond the number of watches they take turns. Of a drained node old news is none: an interrupt follows from it."""
+    """INT-7, INT-9: beyond the number of watches they take turns.
+
+    Of a drained node old news is none: an interrupt follows from it.
+    """
     monkeypatch.setattr(pod_watches, "MOST_NODES", 3)
     monkeypatch.setattr(informer_set, "TURN_SECONDS", 0.1)
     client = EmbeddedClient(ApiServer(), user_agent="test")

@@ -50,7 +50,9 @@ async def test_a_failure_leaves_the_rest_to_the_next_sweep(bench: Bench) -> None
 
 
 async def test_it_keeps_pace_with_a_large_rollout(bench: Bench) -> None:
-    """JOB-18: each deletion waited behind the rollout's writes, one after the other; of 5,000 nodes 18,000 Jobs were left."""
+    """JOB-18: each deletion waited behind the rollout's writes, one after the other; of 5,000 nodes 18,000 Jobs were
+    left.
+    """
     bench.add_cr()
     for number in range(100):
         bench.add_job(f"a{number:02}")

@@ -1,4 +1,6 @@
-"""A stage's span is made of its Job (OBS-4); that it is told once, below the right pass, `tests/cluster/test_traces.py` shows."""
+"""A stage's span is made of its Job (OBS-4); that it is told once, below the right pass, `tests/cluster/test_traces.py`
+shows.
+"""
 
 from typing import Any
 

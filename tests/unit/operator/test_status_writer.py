@@ -206,7 +206,9 @@ async def test_a_big_status_is_written_by_its_size_and_a_changed_one_within_a_se
 
 @pytest.mark.parametrize(("kib", "seconds"), [(4, 1), (100, 3.1), (400, 12.4), (800, 24.7)])
 async def test_progress_is_written_at_a_rate_bounded_by_size(bench: Bench, kib: int, seconds: float) -> None:
-    """CON-6: a second of a rollout costs the API server the same, whatever the fleet, and the last change is not lost."""
+    """CON-6: a second of a rollout costs the API server the same, whatever the fleet, and the last
+    change is not lost.
+    """
     bench.add_cr()
     nodes = {f"n{number}": "x" * 1000 for number in range(kib)}
     began = anyio.current_time()
@@ -231,7 +233,9 @@ async def test_the_status_of_an_edited_spec_is_written_within_a_second_whatever_
 
 
 async def test_a_slow_server_gets_no_two_writes_within_a_second(bench: Bench) -> None:
-    """CON-6: the pace was counted from when the request went out, and the server had the next status half a second after the last."""
+    """CON-6: the pace was counted from when the request went out, and the server had the next status half a second
+    after the last.
+    """
     bench.add_cr()
     real, landed = bench.api.patch, list[float]()
 
@@ -281,7 +285,9 @@ async def seconds_until_the_job(bench: Bench, draft: Draft, node: str = "n1") ->
 async def test_the_jobs_of_a_batch_wait_a_moment_for_its_status(
     bench: Bench, write: float, refused: bool, waits: float
 ) -> None:
-    """CON-6, ROL-11: who sees a Job of the next batch reads its `currentBatch`; a status that hangs or fails holds up no rollout."""
+    """CON-6, ROL-11: who sees a Job of the next batch reads its `currentBatch`; a status that hangs or fails holds up
+    no rollout.
+    """
     bench.add_cr()
     slow_status(bench, write, refused=refused)
     begins = Draft(urgent=True, at_once=True, currentBatch=2)
@@ -372,7 +378,10 @@ async def test_a_failed_write_is_repeated_until_it_lands(bench: Bench) -> None:
 
 
 async def test_a_write_that_fails_after_our_finalizer_went_is_not_repeated(bench: Bench) -> None:
-    """OBS-1, CHG-11: another's finalizer keeps the object. It would be written again, and with it came its series back."""
+    """OBS-1, CHG-11: another's finalizer keeps the object.
+
+    It would be written again, and with it came its series back.
+    """
     bench.add_cr()
     bench.api.delays = lambda verb, where: 0.5 if where == "nodewrights/cr/status" else 0.0
     bench.api.fail_once("patch", "nodewrights/cr/status", refusal(InternalError, 500))

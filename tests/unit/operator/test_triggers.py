@@ -19,7 +19,8 @@ from tests.unit.operator.benchtop import Bench, job_body
 
 def cr(name: str, *, role: str = "gpu", priority: int = 200, sequencing: str = "node", policy: str = "") -> CR:
     spec = {
-        "nodeSelectors": {"matchLabels": {"role": role}}, "priority": priority, "sequencing": sequencing, "deploymentPolicy": policy,
+        "nodeSelectors": {"matchLabels": {"role": role}}, "priority": priority, "sequencing": sequencing,
+        "deploymentPolicy": policy,
     }  # fmt: skip
     return CR(meta=ObjectMeta(name=name), spec=NodeWrightSpec.from_json(msgspec.json.encode(spec)))
 
@@ -159,7 +160,7 @@ def test_a_policy_concerns_those_who_name_it() -> None:
     assert triggers.users_of(policy, [cr("a", policy="careful"), cr("b", policy="other"), cr("c")]) == ["a"]
 
 
-# --- Jobs and pods: what is urgent, and what can wait a second ------------------------------------------------------------------
+# --- Jobs and pods: what is urgent, and what can wait a second --------------------------------------------------------
 
 
 def job(**parts: Any) -> Job:
@@ -253,7 +254,9 @@ async def test_progress_asks_for_a_pass_within_three_seconds_and_an_end_at_once(
 
 @pytest.mark.parametrize("is_leaving", [True, False])
 async def test_the_end_of_a_job_of_a_cr_in_deletion_is_news_to_those_behind_it(bench: Bench, is_leaving: bool) -> None:
-    """ROL-17, JOB-12: with its keys taken off the node, nothing else tells them; they waited for their next regular pass."""
+    """ROL-17, JOB-12: with its keys taken off the node, nothing else tells them; they waited for their next regular
+    pass.
+    """
     controller = Controller("test", reconcile=never)
     triggers.register(controller, bench.stores, bench.catalog)
     bench.add_cr("next")
@@ -349,7 +352,7 @@ async def never(request: Request) -> Result:
     raise AssertionError(request)
 
 
-# --- records on a node that several CRs share ---------------------------------------------------------------------------------
+# --- records on a node that several CRs share -------------------------------------------------------------------------
 
 
 def shared(*names: str, annotations: dict[str, str] | None = None, **parts: Any) -> Node:

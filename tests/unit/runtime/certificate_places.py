@@ -1,4 +1,6 @@
-"""A webhook server whose certificate is kept in a Secret of an embedded API server, and a client that never stops asking."""
+"""A webhook server whose certificate is kept in a Secret of an embedded API server, and a client that never stops
+asking.
+"""
 
 # ruff: noqa: ASYNC110 - these tests wait for what other tasks do
 

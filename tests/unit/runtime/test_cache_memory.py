@@ -15,7 +15,8 @@ from controller_runtime.testing.virtual_time import run_virtually
 def test_settling_freezes_what_lives_and_makes_collections_short() -> None:
     """In a process of its own, since it is for the life of one."""
     code = (
-        "import gc; from controller_runtime.memory import settle_garbage_collector as settle; kept = [[] for _ in range(1000)]\n"
+        "import gc; from controller_runtime.memory import settle_garbage_collector as settle; kept = [[] "
+        "for _ in range(1000)]\n"
         "settle(); print(gc.get_threshold(), gc.get_freeze_count() > 1000)"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=30, check=True)

@@ -1,4 +1,6 @@
-"""Certificates that make and renew themselves, agree among replicas, and change without a dropped request (ADM-25, trap 44)."""
+"""Certificates that make and renew themselves, agree among replicas, and change without a dropped request (ADM-25, trap
+44).
+"""
 
 # ruff: noqa: ASYNC110 - these tests wait for what other tasks do
 
@@ -311,8 +313,9 @@ async def test_a_secret_that_somebody_deletes_is_made_again_and_told() -> None:
 
 
 async def touched(client: EmbeddedClient, resource: Resource, name: str, **same: Any) -> None:
-    """Somebody writes what is there already, as `kubectl apply --server-side` or the re-encryption of all Secrets does: only the version
-    and what nobody reads here change."""
+    """Somebody writes what is there already, as `kubectl apply --server-side` or the re-encryption of all Secrets does:
+    only the version and what nobody reads here change.
+    """
     body = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {"name": name}, **same}
     namespace = "default" if resource.namespaced else None
     await client.patch(resource, name, body, PatchType.APPLY, namespace=namespace, field_manager="another")

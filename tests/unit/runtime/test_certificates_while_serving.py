@@ -1,4 +1,6 @@
-"""Certificates that end, are renewed and are exchanged while requests go on; those that another keeps are left alone (ADM-25, trap 44)."""
+"""Certificates that end, are renewed and are exchanged while requests go on; those that another keeps are left alone
+(ADM-25, trap 44).
+"""
 
 # ruff: noqa: ASYNC110 - these tests wait for what other tasks do
 
@@ -117,7 +119,9 @@ def refuses_secrets(request: ApiRequest) -> Fault | None:
 
 
 async def test_what_cert_manager_keeps_is_served_and_not_written_by_us(caplog: pytest.LogCaptureFixture) -> None:
-    """ADM-25: Secret and bundle are another's; renewed by that one, they are served at once; when they end, nobody helps himself."""
+    """ADM-25: Secret and bundle are another's; renewed by that one, they are served at once; when they end, nobody
+    helps himself.
+    """
     server = ApiServer()
     authority, other = Authority.new("theirs"), Authority.new("another of theirs")
     first, second = authority.issue(NAMES[:1]), authority.issue(NAMES[:1])
@@ -146,7 +150,9 @@ async def test_what_cert_manager_keeps_is_served_and_not_written_by_us(caplog: p
 
 
 async def test_another_may_delete_his_secret_and_make_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
-    """ADM-25: `kubectl delete secret` and `kubectl create secret tls` find none of ours between them; if nothing comes, ours does."""
+    """ADM-25: `kubectl delete secret` and `kubectl create secret tls` find none of ours between them; if nothing comes,
+    ours does.
+    """
     monkeypatch.setattr(certificate_secret, "_KEEPER_SECONDS", 1.0)
     server = ApiServer()
     server.load(configuration())

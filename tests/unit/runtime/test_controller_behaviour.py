@@ -74,7 +74,9 @@ def now() -> float:
 
 
 class Recorder:
-    """A reconcile function that notes when it ran and answers from a list; when that is used up, nothing is left to do."""
+    """A reconcile function that notes when it ran and answers from a list; when that is used up,
+    nothing is left to do.
+    """
 
     def __init__(self, *answers: Result | Exception | float) -> None:
         self.answers = list(answers)

@@ -154,7 +154,9 @@ class UnevenClock(LoopClock):
 
 
 async def test_what_rounding_leaves_of_the_deadline_is_not_tried_in() -> None:
-    """Seed 449 of the simulation: 20 s less 20 s were 7e-15 s, for which the time did not go on, so that they were left for ever."""
+    """Seed 449 of the simulation: 20 s less 20 s were 7e-15 s, for which the time did not go on, so that they were left
+    for ever.
+    """
     server = LeaseServer()
     me = Candidate(server, clock=UnevenClock())
     begun: list[float] = []

@@ -186,7 +186,9 @@ async def test_events_about_different_subjects_are_different_series() -> None:
 
 
 async def test_events_about_one_subject_are_one_series_whatever_was_done() -> None:
-    """JOB-17: on a NodeWright `config` and `post-interrupt` are one series of the reason State, a failure is another type's."""
+    """JOB-17: on a NodeWright `config` and `post-interrupt` are one series of the reason State, a failure is another
+    type's.
+    """
     server = EventServer()
     subject = recorder(server)
     async with writing(subject):
@@ -446,7 +448,9 @@ async def test_at_most_two_requests_run_at_once() -> None:
 
 
 async def test_a_slow_server_and_a_large_rollout_cost_no_event() -> None:
-    """A rollout to 5,000 nodes says 15 things a second, and a busy API server takes 0.35 s for each: nearly half were dropped."""
+    """A rollout to 5,000 nodes says 15 things a second, and a busy API server takes 0.35 s for each: nearly half were
+    dropped.
+    """
     server, drops = EventServer(), Drops()
 
     async def slowly(_: str) -> None:

@@ -178,7 +178,9 @@ async def test_what_keeps_a_stage_waiting_is_logged(caplog: pytest.LogCaptureFix
 
 @looptime
 async def test_what_is_watched_for_a_server_holds_no_other_stage() -> None:
-    """Trap 48: without a right to Secrets or webhook configurations there are no webhooks yet; there was no operator at all."""
+    """Trap 48: without a right to Secrets or webhook configurations there are no webhooks yet; there was no operator at
+    all.
+    """
     log: Log = []
     subject = manager()
     subject.add(Cache("certificate", log, seconds=3600), Stage.HTTP)

@@ -237,7 +237,9 @@ NO_RIGHT = 'jobs.batch is forbidden: User "x" cannot create resource "jobs" in A
 
 
 async def test_a_server_that_has_not_read_its_roles_yet_is_asked_again() -> None:
-    """LIF-2: for a moment after its start it refuses everybody; Jobs were told to be refused, and held back for ten seconds."""
+    """LIF-2: for a moment after its start it refuses everybody; Jobs were told to be refused, and held back for ten
+    seconds.
+    """
     answers = [refusing(403, "Forbidden", message=NO_RIGHT) for _ in range(2)]
     async with talking(*answers, forbidden_tries=3) as (client, server):
         await client.create(JOBS, {"metadata": {"name": "j"}}, namespace="n")
@@ -471,7 +473,9 @@ async def test_after_a_request_without_an_answer_no_pooled_connection_is_used_ag
 async def test_a_pool_that_is_not_used_again_is_closed_however_its_last_request_ends(
     end: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """LIF-2a: each outage leaves such a pool, and one that stays open keeps its sockets for as long as the process lives."""
+    """LIF-2a: each outage leaves such a pool, and one that stays open keeps its sockets for as long as the process
+    lives.
+    """
     opened: list[aiohttp.ClientSession] = []
 
     def remembered(**options: Any) -> aiohttp.ClientSession:
@@ -527,7 +531,9 @@ async def test_of_many_requests_without_an_answer_the_first_renews_the_connectio
 
 
 async def test_who_waits_for_a_turn_gets_a_new_connection_when_those_before_him_went_unanswered() -> None:
-    """LIF-2a: in an outage all turns are taken by requests on dead connections; who came after them failed, or took one of these over."""
+    """LIF-2a: in an outage all turns are taken by requests on dead connections; who came after them failed, or took one
+    of these over.
+    """
 
     async def silent(request: web.Request) -> web.Response:
         await asyncio.sleep(1)

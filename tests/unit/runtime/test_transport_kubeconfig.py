@@ -166,7 +166,8 @@ async def test_a_credential_plugin_is_asked_again_after_a_401(tmp_path: Path) ->
         f"#!{sys.executable}\nimport json, pathlib\ncount = pathlib.Path({str(count)!r})\n"
         "number = int(count.read_text()) + 1 if count.exists() else 1\ncount.write_text(str(number))\n"
         "status = {'token': f't{number}', 'expirationTimestamp': '2100-01-01T00:00:00Z'}\n"
-        "print(json.dumps({'apiVersion': 'client.authentication.k8s.io/v1', 'kind': 'ExecCredential', 'status': status}))\n"
+        "print(json.dumps({'apiVersion': 'client.authentication.k8s.io/v1', 'kind': "
+        "'ExecCredential', 'status': status}))\n"
     )
     script.chmod(script.stat().st_mode | stat.S_IXUSR)
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": str(script), "interactiveMode": "Never"}
@@ -200,7 +201,9 @@ async def test_a_plugin_with_a_relative_path_is_in_the_folder_of_its_kubeconfig(
 
 
 async def test_a_plugin_that_is_not_installed_is_named_with_the_way_out(tmp_path: Path) -> None:
-    """CLI-1: the clouds' kubeconfigs need theirs; `[Errno 2] No such file or directory` read as if the kubeconfig were missing."""
+    """CLI-1: the clouds' kubeconfigs need theirs; `[Errno 2] No such file or directory` read as if the kubeconfig were
+    missing.
+    """
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-auth-plugin"}
     file = kubeconfig(tmp_path / "config", cluster={"server": "http://x"}, user={"exec": plugin})
     with pytest.raises(ConfigError, match="credential plugin no-such-auth-plugin is not on the PATH; install it"):

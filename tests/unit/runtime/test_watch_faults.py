@@ -108,7 +108,9 @@ INITIALIZING = status(429, "TooManyRequests", "storage is (re)initializing") | {
 
 @pytest.mark.parametrize("first_answers", [[], [INITIALIZING]])
 async def test_the_end_of_a_long_outage_is_no_reason_to_wait_as_long_again(first_answers: list[dict[str, Any]]) -> None:
-    """LIF-2: a server that comes back has forgotten the version, and initializes; each of these was waited out for half a minute."""
+    """LIF-2: a server that comes back has forgotten the version, and initializes; each of these was waited out for half
+    a minute.
+    """
     server = ModelServer()
     server.put("a")
     async with watching(server) as informer:
@@ -123,7 +125,9 @@ async def test_the_end_of_a_long_outage_is_no_reason_to_wait_as_long_again(first
 
 
 async def test_a_server_that_has_not_read_its_roles_yet_is_asked_again_after_a_second() -> None:
-    """LIF-2: an API server that was restarted refuses everybody at first; rollouts stood still for ten seconds each time."""
+    """LIF-2: an API server that was restarted refuses everybody at first; rollouts stood still for ten seconds each
+    time.
+    """
     server = ModelServer()
     server.put("a")
     async with watching(server) as informer:

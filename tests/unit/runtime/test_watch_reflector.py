@@ -281,7 +281,9 @@ async def test_a_watch_from_which_no_bookmark_comes_any_more_is_dead_after_two_m
 
 
 async def test_a_watch_that_tells_nothing_since_it_was_opened_again_gives_way_to_a_list() -> None:
-    """LIF-2a: a server restored from a backup is silent until it has come up to the version asked for, which took days."""
+    """LIF-2a: a server restored from a backup is silent until it has come up to the version asked
+    for, which took days.
+    """
     server = ModelServer()
     server.put("a")
     backup = dict(server.objects)

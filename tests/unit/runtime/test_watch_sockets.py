@@ -100,7 +100,9 @@ async def test_a_half_open_connection_is_noticed_and_the_watch_goes_on(monkeypat
 
 
 async def test_of_many_watches_that_are_opened_together_most_come_one_by_one() -> None:
-    """LIF-2a: after an outage those of 500 drained nodes are; their handshakes kept the loop from renewing the lease."""
+    """LIF-2a: after an outage those of 500 drained nodes are; their handshakes kept the loop from
+    renewing the lease.
+    """
     begun: list[float] = []
 
     async def answer(request: web.Request) -> web.StreamResponse:
@@ -119,7 +121,9 @@ async def test_of_many_watches_that_are_opened_together_most_come_one_by_one() -
 
 
 async def test_a_server_that_answers_that_it_is_busy_is_no_dead_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    """LIF-2a: the request ran out of time in the pause it was asked for; an overloaded server got all silent watches anew for it."""
+    """LIF-2a: the request ran out of time in the pause it was asked for; an overloaded server got all silent watches
+    anew for it.
+    """
     monkeypatch.setattr(sessions, "SILENT_SECONDS", 0.0)
 
     async def answer(request: web.Request) -> web.StreamResponse:
@@ -142,8 +146,9 @@ async def test_a_server_that_answers_that_it_is_busy_is_no_dead_connection(monke
 
 
 async def test_a_watch_that_is_cut_on_suspicion_goes_on_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """LIF-2a: while writes hang (a slow admission webhook is enough), each unanswered one cuts the silent watches. Taken for failures they
-    were backed off on, up to 30 s each time: half the time nobody heard of an order to pause."""
+    """LIF-2a: while writes hang (a slow admission webhook is enough), each unanswered one cuts the silent watches.
+    Taken for failures they were backed off on, up to 30 s each time: half the time nobody heard of an order to pause.
+    """
     monkeypatch.setattr(sessions, "SILENT_SECONDS", 0.0)
 
     async def answer(request: web.Request) -> web.StreamResponse:

@@ -1,4 +1,6 @@
-"""Reviews over HTTP: exact answers to what can be answered, one clear sentence to everything else (ADM-26, traps 41 to 43)."""
+"""Reviews over HTTP: exact answers to what can be answered, one clear sentence to everything else (ADM-26, traps 41 to
+43).
+"""
 
 import asyncio
 import base64

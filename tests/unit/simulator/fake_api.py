@@ -1,4 +1,6 @@
-"""An API server for nodes, pods and ConfigMaps in memory: enough for the shell of the kubelets, with switches for what goes wrong."""
+"""An API server for nodes, pods and ConfigMaps in memory: enough for the shell of the kubelets, with switches for what
+goes wrong.
+"""
 
 import asyncio
 import json
@@ -38,7 +40,9 @@ class Line:
 
 
 class FakeApi:
-    """Stands in for the client. `slow`: seconds a patch takes; `fail`: how many writes get no answer; `refuse`: how many get a 500."""
+    """Stands in for the client. `slow`: seconds a patch takes; `fail`: how many writes get no answer; `refuse`: how
+    many get a 500.
+    """
 
     def __init__(self) -> None:
         self.objects: dict[tuple[str, str], dict[str, Any]] = {}

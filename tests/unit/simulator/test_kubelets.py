@@ -1,4 +1,6 @@
-"""The shell of the kubelets, in virtual time: writes that are slow, lost or refused, many nodes, and nothing at idle."""
+"""The shell of the kubelets, in virtual time: writes that are slow, lost or refused, many nodes,
+and nothing at idle.
+"""
 
 import asyncio
 import contextlib
@@ -60,7 +62,9 @@ ALL = ["start a", "end a succeeded", "start b", "end b succeeded", "start done",
 
 @pytest.mark.parametrize("slow", [0.0, 0.15, 0.25, 0.55, 3.0])
 async def test_what_changes_during_a_write_is_written_too(slow: float) -> None:
-    """However long a write takes, the last state is written, one write of a pod at a time, and containers do not wait."""
+    """However long a write takes, the last state is written, one write of a pod at a time, and
+    containers do not wait.
+    """
     api = FakeApi()
     async with serving(api) as kubelets:
         api.slow = slow

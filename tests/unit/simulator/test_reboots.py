@@ -1,4 +1,6 @@
-"""Simulated hosts respond to a reboot interrupt as real ones do, including those that are slow or never return (SAF-5)."""
+"""Simulated hosts respond to a reboot interrupt as real ones do, including those that are slow or
+never return (SAF-5).
+"""
 
 import asyncio
 

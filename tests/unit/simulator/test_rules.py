@@ -7,8 +7,8 @@ from controller_runtime.testing.rules import Kind, Outcome, Rule, RuleSet, Step,
 
 def step(**changes: object) -> Step:
     values: dict[str, object] = {
-        "node": "node-007", "pod": "p", "job": "j", "cr": "cr", "package": "drivers", "version": "1.0", "stage": "apply",
-        "container": "drivers-apply", "first": False, "work": True,
+        "node": "node-007", "pod": "p", "job": "j", "cr": "cr", "package": "drivers", "version": "1.0",
+        "stage": "apply", "container": "drivers-apply", "first": False, "work": True,
     }  # fmt: skip
     return Step(**(values | changes))  # type: ignore[arg-type]
 

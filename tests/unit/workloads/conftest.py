@@ -1,4 +1,6 @@
-"""The user document's example as a CR, a node, and an entry: the state of the cluster that the tests here start from."""
+"""The user document's example as a CR, a node, and an entry: the state of the cluster that the
+tests here start from.
+"""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,6 @@
-"""The pod of an interrupt's Job: what it shares with the pods of other stages, and what it has less of (CON-17, CON-17a, CON-19)."""
+"""The pod of an interrupt's Job: what it shares with the pods of other stages, and what it has less of (CON-17,
+CON-17a, CON-19).
+"""
 
 from typing import Any
 

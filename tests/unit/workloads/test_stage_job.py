@@ -184,7 +184,9 @@ def test_the_image_is_pinned_by_digest_or_named_by_version(build: Build, make_cr
 
 
 def test_an_uninstall_of_an_older_version_runs_that_versions_image(build: Build, make_cr: MakeCR, entry: Entry) -> None:
-    """The digest pins the spec's version; what undoes the old one is in the old image, with the old ConfigMap (CHG-5)."""
+    """The digest pins the spec's version; what undoes the old one is in the old image, with the old
+    ConfigMap (CHG-5).
+    """
     job = build(make_cr(version="2.0.0"), entry=replaced(entry, stage=Stage.UNINSTALL))
     assert pod_of(job)["containers"][0]["image"] == "ghcr.io/nvidia/skyhook-packages/tuning:1.2.3"
     assert pod_of(job)["volumes"][1]["configMap"]["name"] == "gpu-tuning-tuning-1.2.3"

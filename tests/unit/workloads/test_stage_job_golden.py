@@ -1,4 +1,6 @@
-"""The whole Job of the user document's `tuning` package, written out: what package images, agents and the plugin see (CON-17a too)."""
+"""The whole Job of the user document's `tuning` package, written out: what package images, agents and the plugin see
+(CON-17a too).
+"""
 
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Node

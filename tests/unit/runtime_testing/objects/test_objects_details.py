@@ -1,4 +1,6 @@
-"""Details of the pure functions that no request shows alone: times of the record, its size, CEL, JSONPath, ages, our own CRDs."""
+"""Details of the pure functions that no request shows alone: times of the record, its size, CEL, JSONPath, ages, our
+own CRDs.
+"""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

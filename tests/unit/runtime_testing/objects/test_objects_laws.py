@@ -46,7 +46,8 @@ PARTS = st.lists(
     max_size=3,
     unique_by=lambda part: part["id"],
 )
-# No empty containers: an empty list of type map or set is nobody's, so that it comes and goes; a map emptied by its owner is null.
+# No empty containers: an empty list of type map or set is nobody's, so that it comes and goes; a map emptied by its
+# owner is null.
 COLOURS = st.lists(st.sampled_from(["red", "green", "blue"]), min_size=1, max_size=3, unique=True)
 SPECS = _optional(
     replicas=st.integers(0, 3),
@@ -65,7 +66,9 @@ SPECS = _optional(
 )
 MANAGERS = st.sampled_from(["one", "two", "three"])
 APPLIERS = st.lists(st.tuples(MANAGERS, SPECS.filter(bool)), min_size=1, max_size=4)
-"""Without empty specs, which can leave null behind, as lists that lose their last element do; validation refuses those."""
+"""Without empty specs, which can leave null behind, as lists that lose their last element do;
+validation refuses those.
+"""
 
 
 def _widget(spec: dict[str, Any]) -> dict[str, Any]:

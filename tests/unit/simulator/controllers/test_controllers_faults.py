@@ -1,4 +1,5 @@
-"""The controllers while requests fail, answers are lost and the controllers themselves are killed: every count comes out right.
+"""The controllers while requests fail, answers are lost and the controllers themselves are killed: every count comes
+out right.
 
 One embedded cluster per seed, in virtual time. The kubelets' requests go well, since they are not what is tested.
 """
