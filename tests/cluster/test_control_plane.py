@@ -38,7 +38,7 @@ def start():
     kept.append(running)
 
 kept = []
-thread = threading.Thread(target=start)  # which ends at once: the servers must not end with the thread that asked for them
+thread = threading.Thread(target=start)  # the servers must outlive the thread that started them
 thread.start()
 thread.join()
 time.sleep(600)

@@ -297,7 +297,7 @@ async def test_the_commands_of_the_guide_work_as_written(s: Scenario) -> None:
             if line in ("kubectl delete skyhooks.skyhook.nvidia.com demo", NEW_OPERATOR):
                 continue  # the first is the way out of a hold that never ends, the second would stop this very operator
             if "webhookconfigurations" in line or line.startswith("kubectl annotate nodes "):
-                continue  # for when this operator is stopped: see the test of what the old one did while it was put back
+                continue  # these apply while this operator is stopped; the rollback test covers them
             if line.startswith("kubectl scale ") and isinstance(s.stage.cluster, EmbeddedProcess):
                 continue  # it has Deployments, and nothing that scales them
             said = await typed(s, line)

@@ -54,7 +54,8 @@ LEFT: Final[dict[str, Left]] = {
     "uninstall failing": Left(retired("uninstall", "erroring"), "erroring", ("uninstall",)),
     "uninstalled": Left(retired("uninstall", "complete"), "in_progress", ()),
     "interrupted after it": Left(
-        retired("uninstall-interrupt", "in_progress", uninstallInterrupt={"type": "noop"}), "in_progress", ("uninstall-interrupt",)
+        retired("uninstall-interrupt", "in_progress", uninstallInterrupt={"type": "noop"}),
+        "in_progress", ("uninstall-interrupt",)
     ),
     "installed, to be uninstalled": Left(retired("config", "complete"), "in_progress", ("uninstall",), 2),
     "upgrading": Left(tuning("upgrade", "in_progress"), "in_progress", ("upgrade", *INSTALL[1:]), 2),
@@ -62,7 +63,8 @@ LEFT: Final[dict[str, Left]] = {
     "upgrade failing": Left(tuning("upgrade", "erroring"), "erroring", ("upgrade", *INSTALL[1:])),
     **{
         f"{stage} {state}": Left(
-            tuning(stage, state), "erroring" if state == "erroring" else "in_progress", INSTALL[number + (state == "complete"):], 2
+            tuning(stage, state), "erroring" if state == "erroring" else "in_progress",
+            INSTALL[number + (state == "complete"):], 2
         )
         for number, stage in enumerate(INSTALL)
         for state in ("in_progress", "complete", "erroring")

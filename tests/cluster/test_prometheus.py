@@ -50,7 +50,8 @@ async def test_every_query_is_answered_by_what_a_real_prometheus_scraped(s: Scen
 def scrape_and_ask(stage: Stage) -> None:
     secured, probes = free_port(), free_port()
     stage.start_operator(
-        "standby", METRICS_SECURE="true", METRICS_PORT=f"127.0.0.1:{secured}", PROBE_PORT=f"127.0.0.1:{probes}", POD_NAME="standby"
+        "standby", METRICS_SECURE="true", METRICS_PORT=f"127.0.0.1:{secured}",
+        PROBE_PORT=f"127.0.0.1:{probes}", POD_NAME="standby"
     )  # fmt: skip
     kubectl = stage.cluster.kubectl
     try:

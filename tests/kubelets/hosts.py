@@ -22,7 +22,7 @@ _SCRIPT: Final = Path(__file__).with_name("host.sh")
 _FROM_THIS_MACHINE: Final = ("passwd", "group", "hosts", "nsswitch.conf", "ld.so.cache", "alternatives")
 _SYSTEMCTL: Final = """\
 #!/bin/sh
-# What `host.sh` has for a service manager. `restart kubelet` and `restart containerd` do it; of others it is written down.
+# The service manager of `host.sh`. It restarts kubelet and containerd, and only logs other commands.
 echo "$*" >>/var/log/systemctl.log
 if [ -n "${2-}" ] && [ -e "/etc/$2.masked" ]; then
     echo "Failed to $1 $2.service: Unit $2.service is masked." >&2
@@ -35,7 +35,8 @@ _NETWORK: Final = """\
 # A network plugin that connects nothing: a pod gets a namespace of its own, and a documentation address in its status.
 cat >/dev/null
 [ "$CNI_COMMAND" = ADD ] || exit 0
-echo '{"cniVersion": "0.4.0", "interfaces": [{"name": "eth0"}], "ips": [{"version": "4", "interface": 0, "address": "192.0.2.1/24"}]}'
+echo '{"cniVersion": "0.4.0", "interfaces": [{"name": "eth0"}],
+  "ips": [{"version": "4", "interface": 0, "address": "192.0.2.1/24"}]}'
 """
 _REBOOT: Final = "#!/bin/sh\nkill -TERM 1\n"
 
@@ -47,7 +48,8 @@ def missing() -> str | None:
     programs = ("containerd", "runc", "docker-registry", "buildah", "mmdebstrap", "unshare", "setpriv", "nsenter")
     absent = [program for program in programs if shutil.which(program) is None]
     if absent:
-        return f"real kubelets need {', '.join(absent)}: apt-get install containerd runc docker-registry buildah mmdebstrap"
+        packages = "containerd runc docker-registry buildah mmdebstrap"
+        return f"real kubelets need {', '.join(absent)}: apt-get install {packages}"
     if subprocess.run(["unshare", "--mount", "--pid", "--fork", "true"], capture_output=True, check=False).returncode:
         return "real kubelets need the right to make namespaces"
     return None

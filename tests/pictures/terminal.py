@@ -19,11 +19,13 @@ COLUMNS: Final = 80
 _THEME: Final = TerminalTheme(
     (30, 34, 40),
     (220, 223, 228),
-    [(30, 34, 40), (240, 113, 120), (140, 200, 110), (236, 196, 100), (100, 160, 250), (200, 140, 230), (90, 200, 215), (220, 223, 228)],
+    [(30, 34, 40), (240, 113, 120), (140, 200, 110), (236, 196, 100),
+     (100, 160, 250), (200, 140, 230), (90, 200, 215), (220, 223, 228)],
 )  # fmt: skip
 _PAGE: Final = """<!doctype html><html lang="en" data-ready="true"><meta charset="utf-8">
 <body style="margin: 0; background: {background}; color: {foreground}">
-<pre style="margin: 0; padding: 14px 18px 4px; font: 14px/1.4 'DejaVu Sans Mono', monospace">{code}</pre></body></html>"""
+<pre style="margin: 0; padding: 14px 18px 4px; font: 14px/1.4 'DejaVu Sans Mono', monospace">{code}</pre>
+</body></html>"""
 
 
 class Terminal:

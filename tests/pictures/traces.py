@@ -31,7 +31,9 @@ def take(camera: Camera) -> None:
         time.sleep(-time.time() % 1)  # a Job's times are whole seconds: its first stage shall not begin before this one
         began = time.time()
         cluster.apply(DEPLOY / "samples/demo.yaml")
-        cluster.kubectl("wait", "nodewright/demo", "--for=jsonpath={.status.status}=complete", "--timeout=200s", timeout=210)  # fmt: skip
+        cluster.kubectl(
+            "wait", "nodewright/demo", "--for=jsonpath={.status.status}=complete", "--timeout=200s", timeout=210
+        )
         time.sleep(3)
         spans = [asdict(span) for span in received.spans if span.began > began - 1]
     page = Path(__file__).with_name("traces.html").read_text("utf-8")

@@ -64,7 +64,8 @@ class Hand:
         """Write what is only published (LIF-1)."""
         self.ask(
             "PATCH", f"{NODEWRIGHTS}/{name}/status",
-            {"status": {"status": "complete", "nodeStatus": {"n0": "complete", "nobody": "erroring"}, "completeNodes": "7/7"}},
+            {"status": {"status": "complete", "nodeStatus": {"n0": "complete", "nobody": "erroring"},
+                        "completeNodes": "7/7"}},
         )  # fmt: skip
 
     def is_there(self, name: str) -> bool:

@@ -29,7 +29,8 @@ def in_so_many(*wanted: tuple[str, object]) -> int:
 
 @pytest.mark.parametrize(
     "what",
-    ["cut", "end", "silence", "lag", "expire", "deaf", "freeze", "kill", "restart", "jump", "node-gone", "reboot", "kubelet-down",
+    ["cut", "end", "silence", "lag", "expire", "deaf", "freeze", "kill", "restart",
+     "jump", "node-gone", "reboot", "kubelet-down",
      "taint", "ignore", "relabel", "cordon", "delete-job", "delete-pod", "delete-configmap", "edit", "order", "reset",
      "rerun", "touch", "touch-status", "burst", "recreate", "uncordon", "pod", "budget", "second-budget", "rescue"],
 )  # fmt: skip

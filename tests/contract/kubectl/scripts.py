@@ -124,7 +124,7 @@ wait --for=condition=Complete job/job --timeout=3s
 kubectl patch job job --type=merge -p '{"spec":{"template":{"spec":{"nodeName":"x"}}}}' -o name 2>&1 | cut -d: -f1-3
 kubectl scale job job --replicas=2
 patch pod web --subresource=status --type=merge -p '{"status":{"message":"said"}}' -o jsonpath='{.status.message}'
-patch pod web --type=merge -p '{"metadata":{"labels":{"a":"b"}},"status":{"message":"not"}}' -o jsonpath='{.status.message}'
+patch pod web --type=merge -p '{"metadata":{"labels":{"a":"b"}},"status":{"message":"x"}}' -ojsonpath={.status.message}
 delete pod web --wait=false
 kubectl wait --for=delete pod/web --timeout=20s >/dev/null
 delete job job --cascade=orphan

@@ -121,7 +121,8 @@ def test_what_cannot_be_simulated_is_refused(file: Path, text: str, said: str) -
     [
         (GOOD.replace("packages:", "interruptionBudgets: {count: 1}\n  packages:"),
          ":6: NodeWright demo: spec.interruptionBudgets: is not a field; write interruptionBudget"),
-        (GOOD + "      verson: 1.2.3\n", ":10: NodeWright demo: spec.packages[tuning].verson: is not a field; write version"),
+        (GOOD + "      verson: 1.2.3\n",
+         ":10: NodeWright demo: spec.packages[tuning].verson: is not a field; write version"),
         (GOOD.replace("spec:", "  lables: {}\nspec:"), "metadata.lables: is not a field; write labels"),
         (POLICY.replace("count", "zzz") + "---\n" + GOOD, "spec.default.budget.zzz: is not a field; there are "),
         (GOOD + "      image: other\n", ":10: is not YAML: 'image' is there twice in the same object"),

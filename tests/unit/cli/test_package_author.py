@@ -81,8 +81,10 @@ def test_every_stage_of_a_new_package_works_in_an_empty_directory(package: Path)
         ({"env": {"STEP_ROOT": "/"}}, "error: modes.apply[0].env.STEP_ROOT: cannot be overridden"),
         ({"returncode": [0]}, "warning: modes.apply[0].returncode: nobody reads it; returncodes is meant?"),
         ({"top_modes": {"apply": [], "apply-check": []}, "top_comment": "x"}, "warning: comment: nobody reads it"),
-        ({"top_modes": {"interrupt": [{"name": "a", "path": "apply.sh"}]}}, "warning: modes.interrupt: its steps never run"),
-        ({"arguments": ["env:TOKEN"]}, "warning: modes.apply[0].arguments[0]: every NodeWright that uses the package has to set TOKEN"),
+        ({"top_modes": {"interrupt": [{"name": "a", "path": "apply.sh"}]}},
+         "warning: modes.interrupt: its steps never run"),
+        ({"arguments": ["env:TOKEN"]},
+         "warning: modes.apply[0].arguments[0]: every NodeWright that uses the package has to set TOKEN"),
     ],
 )  # fmt: skip
 def test_what_is_wrong_with_the_config_is_told_with_its_place(

@@ -239,7 +239,8 @@ def test_blocked_shows_where_ordering_would_read_waiting() -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "{", "[]", "7", '{"kernel|1.0.0": 1}', '{"kernel|1.0.0": {"version": "1.0.0"}}', '{"kernel|1.0.0": {"stage": "apply"}}',
+        "{", "[]", "7", '{"kernel|1.0.0": 1}', '{"kernel|1.0.0": {"version": "1.0.0"}}',
+        '{"kernel|1.0.0": {"stage": "apply"}}',
         '{"kernel|1.0.0": {"stage": "apply", "version": "2.0.0"}}', '{"kernel|x": {"stage": "apply", "version": "x"}}',
         '{"kernel|1.0.0": {"stage": "nap", "version": "1.0.0"}}', '{"kernel|1.0.0": ' + "[" * 5000 + "]" * 5000 + "}",
     ],

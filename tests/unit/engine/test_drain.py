@@ -109,7 +109,8 @@ def test_daemon_sets_pods_are_evicted_when_asked_for_whatever_they_tolerate() ->
     ("blocker", "drain", "reason"),
     [
         (pod(name="bare"), {"force": False}, "UnmanagedPod"),
-        (pod(name="bare", spec={"volumes": [{"name": "v", "emptyDir": {}}]}, **OWNED), {"deleteEmptyDirData": False}, "EmptyDirData"),
+        (pod(name="bare", spec={"volumes": [{"name": "v", "emptyDir": {}}]}, **OWNED),
+         {"deleteEmptyDirData": False}, "EmptyDirData"),
     ],
 )  # fmt: skip
 def test_one_pod_that_may_not_be_evicted_keeps_the_whole_drain_from_starting(

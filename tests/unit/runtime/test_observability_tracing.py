@@ -115,7 +115,8 @@ import controller_runtime.http.server, controller_runtime.observability.metrics,
 tracing = set_up_tracing(service_name="a", service_version="1", service_instance="i", environ={})
 with tracing.tracer("x").start_as_current_span("y"):
     pass
-print([name for name in sys.modules if name.startswith(("opentelemetry.sdk", "opentelemetry.exporter", "cryptography"))])
+heavy = ("opentelemetry.sdk", "opentelemetry.exporter", "cryptography")
+print([name for name in sys.modules if name.startswith(heavy)])
 """
     answer = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     assert answer.stdout == "[]\n"

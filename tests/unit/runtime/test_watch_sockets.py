@@ -25,7 +25,10 @@ def event(kind: str, name: str, version: int, **fields: Any) -> bytes:
     return json.dumps({"type": kind, "object": {"metadata": metadata, **fields}}).encode() + b"\n"
 
 
-END = b'{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"50","annotations":{"k8s.io/initial-events-end":"true"}}}}\n'
+END = (
+    b'{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"50",'
+    b'"annotations":{"k8s.io/initial-events-end":"true"}}}}\n'
+)
 
 
 def stream(*chunks: bytes, abort: bool = False, stay: bool = True) -> Answer:

@@ -34,7 +34,8 @@ def reboots(kubelets: Kubelets) -> int:
 
 @pytest.mark.parametrize(
     "rule",
-    ["node=other:hang", ":succeed=2", "attempt=1-2:fail=1", "attempt=1:oom", ":pull_failure=5", "attempt=1:hang", ":slow_shutdown"],
+    ["node=other:hang", ":succeed=2", "attempt=1-2:fail=1", "attempt=1:oom",
+     ":pull_failure=5", "attempt=1:hang", ":slow_shutdown"],
 )  # fmt: skip
 async def test_a_reboot_interrupt_that_succeeds_ends_in_one_new_boot(rule: str) -> None:
     api = FakeApi()
