@@ -43,7 +43,7 @@ def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str
         return Then("kubectl nodewright node ignore", node)
     if reason.code is not Code.STAGE_FAILED:
         return None
-    if package and reason.release.startswith("rerun the package, "):
+    if package and "rerun the package, " in reason.release:
         return Then(f"kubectl nodewright package rerun {package} --nodewright {cr} --node", node)
     job = _JOB.search(reason.release)  # an uninstall: a rerun would give it up (INT-15a)
     return Then(f"kubectl delete job --namespace {namespace}", job[1]) if job else None
