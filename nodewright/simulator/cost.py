@@ -1,6 +1,6 @@
 """What a rollout cost: time out of service, the ideal duration for its budget, and what would cut both (WRK-10)."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from typing import Any, Final
@@ -36,8 +36,18 @@ class Cost:
         }
 
 
-def cost_of(name: str, status: Mapping[str, Any], timeline: Timeline, spec: NodeWrightSpec | None) -> Cost:
-    """The cost so far. Budgets are those of the published `status`; without a `spec` there is no advice."""
+def cost_of(
+    name: str,
+    status: Mapping[str, Any],
+    timeline: Timeline,
+    spec: NodeWrightSpec | None,
+    *,
+    together: Container[str] = (),
+) -> Cost:
+    """Compute the cost so far, with the budgets in `status`. Without a `spec` there is no advice.
+
+    `together` has the nodes under `topology.together`, to which `pacing: Rolling` does not apply.
+    """
     tracks, now = list(timeline.tracks.get(name, {}).values()), timeline.now
     cordons = [(start, now if end is None else end) for track in tracks for start, end in track.cordons]
     steps = sorted(step for start, end in cordons if start < end for step in ((start, 1), (end, -1)))
@@ -50,7 +60,8 @@ def cost_of(name: str, status: Mapping[str, Any], timeline: Timeline, spec: Node
     advice: list[str] = []
     if spec is not None:
         slowest = max(compartments, key=lambda key: _batched(compartments[key], budgets[key], now), default=None)
-        if slowest is not None and _may_roll(spec):
+        others = (track for node, track in timeline.tracks.get(name, {}).items() if node not in together)
+        if slowest is not None and _may_roll(spec) and any(track.compartment == slowest for track in others):
             took, ideal = _batched(compartments[slowest], budgets[slowest], now), max(ideals.values())
             advice += _on_pacing(spec, took, ideal)
         advice += _on_cordons(spec, tracks, timeline, out_of_service)

@@ -6,14 +6,16 @@ identical for the same seed.
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from statistics import median
 from typing import Any
 
 from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.workloads import Pacing
 from nodewright.simulator.cost import Cost, cost_of
+from nodewright.simulator.pacing import Refills, refills_of
 from nodewright.simulator.schedule import Schedule
 from nodewright.simulator.timeline import SUCCEEDED, Batch, Hold, Span, Timeline, Track
 
@@ -90,6 +92,7 @@ class CrOutcome:
     failures: tuple[Failure, ...]
     unfinished: tuple[Unfinished, ...]
     cost: Cost = field(default_factory=Cost)
+    refills: Refills = field(default_factory=Refills)
 
     @property
     def nodes(self) -> int:
@@ -242,9 +245,15 @@ def of_any_node(text: str, node: str) -> str:
 
 
 def cr_outcome(
-    name: str, status: Mapping[str, Any], timeline: Timeline, spec: NodeWrightSpec | None = None
+    name: str,
+    status: Mapping[str, Any],
+    timeline: Timeline,
+    spec: NodeWrightSpec | None = None,
+    *,
+    together: Container[str] = (),
 ) -> CrOutcome:
-    """One NodeWright's outcome, of its published status and the timeline."""
+    """Compute a NodeWright's outcome. `together` has the nodes that a policy with `topology.together` selects."""
+    is_rolling = spec is not None and spec.pacing is Pacing.ROLLING
     tracks = timeline.tracks.get(name, {})
     finished = [track.last.at for track in tracks.values()]
     all_complete = all(track.complete for track in tracks.values())
@@ -262,7 +271,8 @@ def cr_outcome(
         stages=tuple(_figures(timeline.spans(name))),
         failures=tuple(_failures(timeline.spans(name))),
         unfinished=tuple(_unfinished(node, track) for node, track in sorted(tracks.items()) if not track.complete),
-        cost=cost_of(name, status, timeline, spec),
+        cost=cost_of(name, status, timeline, spec, together=together),
+        refills=refills_of(tracks, together, timeline.now) if is_rolling else Refills(),
     )
 
 

@@ -392,10 +392,13 @@ class _Simulation:
         kubelets = self._cluster.kubelets
         later = (note for each in self._request.later for note in each.manifests.notes)
         unused = [] if kubelets is None else kubelets.never_applied()
-        crs: list[CrOutcome] = [
-            cr_outcome(name, self._status(name), self._timeline, spec) for name, spec in self._nodewrights.items()
-        ]
         labels = {item["metadata"]["name"]: item["metadata"]["labels"] for item in self._request.nodes.items}
+        grouping = [p for p in self._history[-1][1] if p.spec and p.spec.topology and p.spec.topology.together]
+        together = {node for node, own in labels.items() if any(policy.selects(own) for policy in grouping)}
+        crs: list[CrOutcome] = [
+            cr_outcome(name, self._status(name), self._timeline, spec, together=together)
+            for name, spec in self._nodewrights.items()
+        ]
         return Outcome(
             seed=self._request.seed,
             nodes=len(self._request.nodes.items),

@@ -112,12 +112,12 @@ class Lines:
         if self._failures <= SHOWN:
             self._say(at, f"{span.cr}: {told(span)} on {span.node}", style="red")
         if self._failures == SHOWN:
-            self._say(at, "further failures are counted in the summary only")
+            self._say(at, "further failures appear only in the summary")
 
     def applied(self, at: float, file: str) -> None:
         """Print the edit and reset the progress, since any NodeWright may have new work."""
         self._tenths.clear()
-        self._say(at, f"{file} is applied")
+        self._say(at, f"applied {file}")
 
     def looked(self, at: float) -> None:
         """Do nothing."""
@@ -165,7 +165,7 @@ class LiveTable:
 
     def applied(self, at: float, file: str) -> None:
         """Print the edit above the table."""
-        self._live.console.print(f"{clock(at):>8}  {file} is applied", highlight=False, markup=False)
+        self._live.console.print(f"{clock(at):>8}  applied {file}", highlight=False, markup=False)
 
     def looked(self, at: float) -> None:
         """Draw, if the last picture is old enough in real time."""
@@ -214,8 +214,8 @@ class LiveTable:
             for s in self._failures
         ]
         left = self._left.seconds(timeline, spent=time.monotonic() - self._began)
-        more = "" if left is None else f", about {clock(math.ceil(left))} of yours left"
-        return Group(Text(f"virtual time {clock(at)}{more}", style="dim"), table, *_holding(timeline), *failures)
+        more = "" if left is None else f", about {clock(math.ceil(left))} of real time left"
+        return Group(Text(f"{clock(at)} simulated{more}", style="dim"), table, *_holding(timeline), *failures)
 
 
 def _holding(timeline: Timeline) -> Iterable[Text]:
@@ -255,7 +255,7 @@ def how_it_ended(outcome: str) -> str:
     return {
         "failed": f"failed (exit code {detail})",
         "killed": f"was killed ({detail})",
-        "refused": f"was refused by the kubelet ({detail})",
+        "refused": f"was rejected by the kubelet ({detail})",
         "lost": "was lost in a reboot",
     }.get(kind, outcome)
 
@@ -270,23 +270,20 @@ def print_summary(console: Console, outcome: Outcome, *, wall: float) -> None:
     for budget in outcome.budgets:
         print_line(console, _budget(budget), style="yellow")
     for rule in outcome.unused_rules:
-        text = f"Note: --fail {rule} concerned nothing that ran: compare its names with those above"
+        text = f"Note: --fail {rule} matched nothing; check the names in the rule"
         print_line(console, text, style="yellow")
     took = span_of_time(outcome.seconds)
     if outcome.succeeded:
-        head, style = f"Every node is complete: {took} of virtual time", "green"
+        head, style = f"Every node is complete: {took} simulated", "green"
     elif outcome.ending is Ending.COMPLETE:
         head, style = "No node is selected: compare nodeSelectors with the nodes' labels", "bold red"
     elif outcome.ending is Ending.STUCK:
-        head, style = (
-            f"Not complete: after {took} of virtual time nothing happens any more without a person",
-            "bold red",
-        )
+        head, style = f"The rollout is stalled and needs your action: {took} simulated", "bold red"
     else:
-        head, style = f"Not complete within {span_of_time(outcome.played)} of virtual time", "bold red"
+        head, style = f"Not complete at the time limit: {span_of_time(outcome.played)} simulated", "bold red"
     # omitted in a file, so that the output is reproducible
-    yours = f", {wall:.1f} s of yours" if console.is_terminal else ""
-    print_line(console, f"{head}{yours}, seed {outcome.seed}.", style=style)
+    elapsed = f", {wall:.1f} s elapsed" if console.is_terminal else ""
+    print_line(console, f"{head}{elapsed}, seed {outcome.seed}.", style=style)
     if outcome.schedule is not None and outcome.schedule.start is not None:
         print_line(console, outcome.schedule.summary(outcome.finished_at), style=style)
 
@@ -314,15 +311,10 @@ def _print_cr(console: Console, cr: CrOutcome) -> None:
         return
     counts = ", ".join(f"{count} {status.replace('_', ' ')}" for status, count in sorted(cr.counts.items()))
     took = f" in {span_of_time(cr.finished_at)}" if cr.nodes and cr.finished_at is not None else ""
-    batches = ""
-    if cr.batches:
-        batches = ", 1 batch" if len(cr.batches) == 1 else f", {len(cr.batches)} batches"
-    rest = f"{took}, {counts or 'no node selected'}{batches}"
+    rest = f"{took}, {counts or 'no node selected'}{_batch_count(cr)}"
     console.print(Text.assemble((cr.name, "bold"), ": ", (cr.status, _STYLES.get(cr.status, "")), rest), soft_wrap=True)
-    varied = len(set(cr.sizes.get(_DEFAULT, ())[:-1])) > 1  # as by the strategy of a policy's default
-    for compartment, sizes in cr.sizes.items() if varied or set(cr.sizes) - {_DEFAULT} else ():
-        line = f"  compartment {compartment}: {counted(sum(sizes), 'node')} in batches of {_listed(sizes)}"
-        print_line(console, line)
+    for line in _batch_lines(cr):
+        print_line(console, f"  {line}")
     if cr.stages:
         console.print(_stage_table(cr))
     for line in cost_lines(cr):
@@ -335,11 +327,32 @@ def _print_cr(console: Console, cr: CrOutcome) -> None:
         for each in cr.failures[:SHOWN]:
             print_line(console, f"    {_failure(each)}", style="red")
         if len(cr.failures) > SHOWN:
-            console.print(f"    and {len(cr.failures) - SHOWN} kinds more", highlight=False)
+            console.print(f"    and {counted(len(cr.failures) - SHOWN, 'more kind')} of failure", highlight=False)
     if cr.unfinished:
         console.print("  Not complete:", highlight=False)
         for line in _reasons(cr.unfinished):
             print_line(console, f"    {line}")
+
+
+def _batch_count(cr: CrOutcome) -> str:
+    """Return `, 3 batches`, `, rolling`, both, or nothing if no node has started."""
+    together = dict(cr.refills.together)
+    recorded = sum(batch.compartment not in (*cr.refills.rolling, *together) for batch in cr.batches)
+    count = recorded + sum(map(len, together.values()))
+    batches = "" if not count else ", 1 batch" if count == 1 else f", {count} batches"
+    return batches + (", rolling" if cr.refills.rolling else "")
+
+
+def _batch_lines(cr: CrOutcome) -> Iterable[str]:
+    """Yield the batch sizes of each compartment, unless there is only one and its batches are uniform."""
+    together = dict(cr.refills.together)
+    varied = len(set(cr.sizes.get(_DEFAULT, ())[:-1])) > 1  # a policy's default can have a strategy
+    for compartment, recorded in cr.sizes.items() if varied or together or set(cr.sizes) - {_DEFAULT} else ():
+        sizes = together.get(compartment, recorded)
+        how = ", rolling" if compartment in cr.refills.rolling else f" in batches of {_listed(sizes)}"
+        yield f"compartment {compartment}: {counted(sum(recorded), 'node')}{how}"
+    if together:
+        yield "pacing: Rolling does not apply under topology.together. Status counts these batches as one."
 
 
 def cost_lines(cr: CrOutcome) -> list[str]:

@@ -65,7 +65,7 @@ def blob_of(outcome: Outcome, timeline: Timeline, *, title: str, began: str = ""
         "notes": [
             *outcome.notes,
             *(f"{cr.name}: {text}" for cr in outcome.crs for text in cr.cost.advice),
-            *(f"--fail {rule} concerned nothing that ran" for rule in outcome.unused_rules),
+            *(f"--fail {rule} matched nothing" for rule in outcome.unused_rules),
         ],
         "crs": [_cr(cr, timeline.tracks.get(cr.name, {}), outcome, reasons) for cr in outcome.crs],
         "reasons": reasons.rows,

@@ -74,7 +74,7 @@ def test_the_plan_comes_first_then_the_times_and_nothing_is_written(rehearsal: R
     lines = played.out.splitlines()
     assert lines[0] == "demo (new): 4 nodes in 2 batches, 0 complete already"
     assert lines[-1].startswith("Every node is complete: ")
-    assert "of virtual time" in lines[-1]
+    assert " simulated, seed " in lines[-1]
     assert rehearsal.world.writes == []
 
 

@@ -101,7 +101,7 @@ def test_the_time_that_was_given_is_the_time_that_is_told(manifest: str) -> None
     """CLI-13: not that of the last thing that happened, after which all went on to wait."""
     done = simulate(manifest, "--nodes", "2", "--fail", "stage=apply:hang", "--within-hours", "0.5")
     assert done.returncode == 1
-    assert "Not complete within 30m 00s of virtual time" in done.stdout
+    assert "Not complete at the time limit: 30m 00s simulated" in done.stdout
 
 
 def test_nodes_of_a_cluster_go_on_from_what_they_carry(manifest: str, tmp_path: Path) -> None:
@@ -207,7 +207,7 @@ def test_a_rule_that_concerned_nothing_is_said(manifest: str) -> None:
     """A misspelt stage in `--fail` would look like a rollout without failures."""
     rules = ("--fail", "stage=aply:fail=1", "--fail", "stage=config,attempt=1:fail=1")
     said = simulate(manifest, "--nodes", "1", *rules).stdout
-    assert "--fail stage=aply:fail=1 concerned nothing that ran" in said
+    assert "--fail stage=aply:fail=1 matched nothing" in said
     assert "stage=config" not in said
     assert result(manifest, "--nodes", "1", *rules)["unusedRules"] == ["stage=aply:fail=1"]
 
@@ -268,7 +268,7 @@ def test_ctrl_c_leaves_the_terminal_as_it_was(manifest: str, columns: int) -> No
         if not piece:
             break
         seen += piece.decode(errors="replace")
-        if not asked and seen.count("virtual time") > 2:
+        if not asked and seen.count(" simulated") > 2:
             asked = True
             os.write(terminal, b"\x03")
     if not asked or time.monotonic() >= deadline:

@@ -1,17 +1,21 @@
 """What a simulated rollout costs, and what `pacing` and `prePullImages` save."""
 
+import io
+from dataclasses import replace
 from itertools import accumulate
 from pathlib import Path
 
 import pytest
 import yaml
+from rich.console import Console
 
 from controller_runtime.testing.rules import parse_rule
-from nodewright.cli.output.simulation_text import cost_lines
+from nodewright.cli.output.simulation_text import cost_lines, print_summary
 from nodewright.manifests.reader import read_manifests
 from nodewright.simulator.durations import STAGES, Durations, parse_stage_duration
 from nodewright.simulator.made_nodes import make_nodes
 from nodewright.simulator.outcome import Ending, cr_outcome
+from nodewright.simulator.policy_nodes import with_policy_labels
 from nodewright.simulator.report import blob_of
 from nodewright.simulator.simulation_run import Request, play
 from nodewright.simulator.timeline import Timeline
@@ -41,7 +45,7 @@ def demo(**spec) -> list[dict]:
 
 @pytest.fixture
 def simulate(tmp_path):
-    def run(documents, nodes, *durations, rules=()):
+    def run(documents, nodes, *durations, rules=(), domains=None):
         (tmp_path / "rollout.yaml").write_text(yaml.safe_dump_all(documents), encoding="utf-8")
         manifests = read_manifests([str(tmp_path / "rollout.yaml")])
         request = Request(
@@ -50,6 +54,8 @@ def simulate(tmp_path):
             durations=Durations(0, {**STAGES, **dict(map(parse_stage_duration, durations))}),
             rules=[parse_rule(text) for text in rules],
         )
+        if domains:
+            request = replace(request, nodes=with_policy_labels(request.nodes, [], domains, []))
         return play(request, Silent())
 
     return run
@@ -105,6 +111,44 @@ def test_text_page_and_json_have_the_figures(simulate):
     assert (
         f"{plain['outOfServiceSeconds'] / 3600:.2f} node-hours, at most 1 node" in cost_lines(played.outcome.crs[0])[0]
     )
+
+
+RACKS = {
+    "apiVersion": "nodewright.nvidia.com/v1alpha1",
+    "kind": "MaintenancePolicy",
+    "metadata": {"name": "racks"},
+    "spec": {"topology": {"key": "rack", "maxDomains": 2, "together": True}},
+}
+
+
+def summary(played) -> str:
+    text = io.StringIO()
+    print_summary(Console(file=text, width=120), played.outcome, wall=0.0)
+    return text.getvalue()
+
+
+def test_the_summary_shows_the_batches_of_racks_that_go_together_under_rolling(simulate):
+    """WRK-1"""
+    text = summary(simulate([RACKS, *kernel(4, pacing="Rolling")], 10, domains={"rack": 5}))
+    assert "10 complete, 3 batches\n" in text
+    assert "10 nodes in batches of 4, 4, 2\n" in text
+    assert "pacing: Rolling does not apply under topology.together" in text
+
+
+@pytest.mark.parametrize(("nodes", "shown"), [(3, "3 complete, rolling\n"), (2, "2 complete, 1 batch\n")])
+def test_the_summary_shows_rolling_once_a_place_is_refilled(simulate, nodes, shown):
+    """WRK-1"""
+    text = summary(simulate(kernel(2, pacing="Rolling"), nodes))
+    assert shown in text
+    assert "together" not in text
+
+
+def test_rolling_is_not_advised_for_racks_that_go_together(simulate):
+    """WRK-10"""
+    alone, together = (
+        summary(simulate([*policies, *kernel(4)], 8, "apply=1m-60m", domains={"rack": 4})) for policies in ([], [RACKS])
+    )
+    assert ("pacing: Rolling" in alone, "pacing: Rolling" in together) == (True, False)
 
 
 def cost(times, budget=2, code="", **spec):

@@ -31,7 +31,7 @@ def test_a_newer_version_is_rolled_out_after_the_first(old: str, tmp_path: Path)
     new = _written(tmp_path / "new.yaml", MANIFEST.replace("1.2.3", "1.3.0"))
     done = simulate(old, "--nodes", "4", "--then", f"{new}@10m")
     assert done.returncode == 0, done.stderr
-    assert re.search(r"0:10:00 +\S*new\.yaml is applied\n +0:10:0\d +demo: batch 1 begins", done.stdout)
+    assert re.search(r"0:10:00 +applied \S*new\.yaml\n +0:10:0\d +demo: batch 1 begins", done.stdout)
     assert re.search(r"tuning 1\.3\.0 +upgrade +4 +0", done.stdout)
     assert "4 batches" in done.stdout
     assert result(old, "--nodes", "4", "--then", f"{new}@10m")["applied"] == [{"atSeconds": 600.0, "file": new}]

@@ -29,7 +29,7 @@ def test_a_duration_has_two_units(seconds: float, shown: str) -> None:
     [
         ("failed:3", "failed (exit code 3)"),
         ("killed:deadline", "was killed (deadline)"),
-        ("refused:OutOfcpu", "was refused by the kubelet (OutOfcpu)"),
+        ("refused:OutOfcpu", "was rejected by the kubelet (OutOfcpu)"),
         ("lost", "was lost in a reboot"),
     ],
 )
@@ -61,7 +61,7 @@ def test_the_live_table_fits_eighty_columns() -> None:
     with LiveTable(console, TimeLeft({})) as table:
         table.began(timeline())
         table.looked(61.0)
-    assert "virtual time 0:01:01" in text.getvalue()
+    assert "0:01:01 simulated" in text.getvalue()
     assert "1/3" in text.getvalue()
     assert "…" not in text.getvalue()
 
@@ -82,7 +82,7 @@ def test_the_time_that_is_left_goes_by_the_stages_that_are_still_to_be_played(mo
         assert "left" not in text.getvalue()
         monkeypatch.setattr("time.monotonic", lambda: 110.0)
         table.looked(61.0)
-    assert "virtual time 0:01:01, about 0:00:30 of yours left" in text.getvalue()
+    assert "0:01:01 simulated, about 0:00:30 of real time left" in text.getvalue()
 
 
 def test_the_live_table_counts_nodes_that_were_never_picked_where_they_belong() -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from tests.unit.docs.pages import PAGES, ROOT, blocks, page, rows, words
 
-_OF_THIS_RUN = re.compile(r"[\d.]+ s of yours, ")
+_OF_THIS_RUN = re.compile(r"[\d.]+ s elapsed, ")
 _FLEET = {
     "kind": "List",
     "apiVersion": "v1",
