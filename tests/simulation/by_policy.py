@@ -28,6 +28,11 @@ def scenario_of(seed: int) -> Scenario:
     return replace(drawn, crs=crs, happenings=[each for each in drawn.happenings if not _is_budget(each)])
 
 
+def policy_object(spec: dict[str, Any]) -> dict[str, Any]:
+    """The DeploymentPolicy that the scenario's NodeWrights name."""
+    return {"apiVersion": f"{KEY}/v1alpha1", "kind": "DeploymentPolicy", "metadata": {"name": POLICY}, "spec": spec}
+
+
 def _by_policy(spec: dict[str, Any]) -> dict[str, Any]:
     return {**{key: value for key, value in spec.items() if key != "interruptionBudget"}, "deploymentPolicy": POLICY}
 
@@ -93,13 +98,7 @@ class PolicyWorld(World):
     def _write(self) -> None:
         self.names |= {each["name"] for each in self.policy["compartments"]}
         self.hand.ask("DELETE", f"{POLICIES}/{POLICY}")
-        body = {
-            "apiVersion": f"{KEY}/v1alpha1",
-            "kind": "DeploymentPolicy",
-            "metadata": {"name": POLICY},
-            "spec": self.policy,
-        }
-        answer = self.hand.ask("POST", POLICIES, body, "application/json")
+        answer = self.hand.ask("POST", POLICIES, policy_object(self.policy), "application/json")
         assert answer.get("kind") == "DeploymentPolicy", answer
 
     def _see(self, moment: Write, cluster: ClusterState) -> None:

@@ -8,7 +8,7 @@ from nodewright.engine.constraints import busy_nodes
 from nodewright.engine.disruption import drain
 from nodewright.engine.writes import workload_keys
 from tests.simulation.busy_nodes import BusyWorld, scenario_of
-from tests.simulation.world import Report, play
+from tests.simulation.checks import Histories
 
 PLANTS = {
     "protection": (4, lambda: mock.patch.object(drain, "annotated", return_value=())),
@@ -16,21 +16,15 @@ PLANTS = {
     "autoscalers": (0, lambda: mock.patch.object(workload_keys, "protection_changes", return_value={})),
 }
 """By the claim that it breaks: a seed that shows it, and the bug."""
-
-
-def played(seed: int) -> Report:
-    return play(scenario_of(seed), kind=BusyWorld)
+HISTORIES = Histories(scenario_of, BusyWorld)
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_no_protected_pod_is_evicted_and_the_budgets_hold(seed: int) -> None:
     """WRK-3 to WRK-6, WRK-9."""
-    report = played(seed)
-    assert not report.failed, "\n".join(report.problems + report.history[-40:])
+    HISTORIES.assert_sound(seed)
 
 
 @pytest.mark.parametrize("kind", PLANTS)
 def test_a_planted_bug_is_found(kind: str) -> None:
-    seed, plant = PLANTS[kind]
-    with plant():
-        assert played(seed).kind == kind
+    assert HISTORIES.broken_by(*PLANTS[kind]) == kind

@@ -9,20 +9,16 @@ import pytest
 
 from nodewright.engine.rollout import compartments, decisions
 from tests.simulation.by_policy import PolicyWorld, scenario_of
-from tests.simulation.world import Report, play
+from tests.simulation.checks import Histories
 
 SEEDS = 12
-
-
-def played(seed: int) -> Report:
-    return play(scenario_of(seed), kind=PolicyWorld)
+HISTORIES = Histories(scenario_of, PolicyWorld)
 
 
 @pytest.mark.parametrize("seed", [*range(SEEDS), 49])
 def test_whatever_people_do_to_the_policy_every_node_ends_in_one_compartment(seed: int) -> None:
     """ROL-6, ROL-12, ROL-14, ROL-16, LIF-2."""
-    report = played(seed)
-    assert not report.failed, "\n".join(report.problems + report.history[-40:])
+    HISTORIES.assert_sound(seed)
 
 
 def _numbers_by_compartment() -> AbstractContextManager[Any]:
@@ -54,5 +50,4 @@ def _nobody_is_matched_anew() -> AbstractContextManager[Any]:
     ids=["numbers", "old policy"],
 )
 def test_a_planted_bug_is_found(plant: Callable[[], AbstractContextManager[Any]], kind: str) -> None:
-    with plant():
-        assert kind in {played(seed).kind for seed in range(6)}
+    assert any(HISTORIES.broken_by(seed, plant) == kind for seed in range(6))

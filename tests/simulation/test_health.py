@@ -9,8 +9,8 @@ from nodewright.engine.health import phases, review
 from nodewright.engine.health.checks import PASSES
 from nodewright.engine.rollout.review import is_present
 from nodewright.engine.writes import config_updates
+from tests.simulation.checks import Histories
 from tests.simulation.health import HealthWorld, scenario_of
-from tests.simulation.world import Report, play
 
 
 def _forgets_deleted_nodes(record, facts, _annotations):
@@ -23,21 +23,15 @@ PLANTS = {
     "convergence": (0, lambda: mock.patch.object(config_updates, "_needs_fix", return_value=False)),
 }
 """By the claim that it breaks: a seed that shows it, and the bug."""
-
-
-def played(seed: int) -> Report:
-    return play(scenario_of(seed), kind=HealthWorld)
+HISTORIES = Histories(scenario_of, HealthWorld)
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_harm_stays_within_max_failed_and_a_fix_gets_through(seed: int) -> None:
     """HLT-2 to HLT-5, HLT-7 to HLT-9."""
-    report = played(seed)
-    assert not report.failed, "\n".join(report.problems + report.history[-40:])
+    HISTORIES.assert_sound(seed)
 
 
 @pytest.mark.parametrize("kind", PLANTS)
 def test_a_planted_bug_is_found(kind: str) -> None:
-    seed, plant = PLANTS[kind]
-    with plant():
-        assert played(seed).kind == kind
+    assert HISTORIES.broken_by(*PLANTS[kind]) == kind

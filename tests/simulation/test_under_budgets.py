@@ -6,19 +6,16 @@ import pytest
 
 from nodewright.engine.budgets import ledger, room
 from nodewright.engine.steps import batches
+from tests.simulation.checks import Histories
 from tests.simulation.under_budgets import BudgetWorld, scenario_of
-from tests.simulation.world import play
 
-
-def played(seed: int):
-    return play(scenario_of(seed), kind=BudgetWorld)
+HISTORIES = Histories(scenario_of, BudgetWorld)
 
 
 @pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 10))])
 def test_no_admission_exceeds_a_policy_and_every_history_ends(seed: int) -> None:
     """BUD-1, BUD-4, BUD-5, BUD-8, BUD-10."""
-    report = played(seed)
-    assert not report.failed, "\n".join(report.problems + report.history[-40:])
+    HISTORIES.assert_sound(seed)
 
 
 def one_node_too_many():
@@ -52,5 +49,4 @@ PLANTS = [
 
 @pytest.mark.parametrize(("plant", "seed", "kind"), PLANTS)
 def test_a_planted_bug_is_found(plant, seed: int, kind: str) -> None:
-    with plant():
-        assert played(seed).kind == kind
+    assert HISTORIES.broken_by(seed, plant) == kind
