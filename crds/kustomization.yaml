@@ -1,4 +1,4 @@
-# The generated CRDs, as `deploy` includes them; `kubectl apply --server-side -k crds` applies them alone.
+# The generated CRDs. `deploy` includes them. To apply only the CRDs, run `kubectl apply --server-side -k crds`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -26,11 +26,11 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'How a rollout proceeds: kinds of nodes, each with its own budget and strategy.'
+        description: A DeploymentPolicy divides a rollout into compartments, each with its own budget and strategy.
         properties:
           apiVersion:
             type: string
-            description: Version of this representation.
+            description: API version of the object.
           kind:
             type: string
             description: Kind of the object.
@@ -40,19 +40,19 @@ spec:
               name:
                 type: string
           spec:
-            description: How many nodes of each kind at once.
+            description: The compartments, with their budgets and strategies.
             type: object
             properties:
               default:
-                description: For nodes that no compartment's selector matches; unset admits all of them at once.
+                description: Budget and strategy for nodes that no compartment selects. If unset, they all start together.
                 type: object
                 properties:
                   budget:
-                    description: How many of these nodes may be worked on at once.
+                    description: How many of these nodes may be in progress at a time.
                     type: object
                     properties:
                       percent:
-                        description: Share of the compartment's nodes, rounded down, at least one.
+                        description: Percentage of the compartment's nodes. It is rounded down, but allows at least one node.
                         type: integer
                         minimum: 1
                         maximum: 100
@@ -66,11 +66,11 @@ spec:
                     - required:
                       - count
                   strategy:
-                    description: How batch sizes develop; unset means batches of the budget's size.
+                    description: How the batch size changes. If unset, the budget is the batch size.
                     type: object
                     properties:
                       fixed:
-                        description: Batches of one size.
+                        description: Batches of a constant size.
                         type: object
                         properties:
                           initialBatch:
@@ -79,17 +79,19 @@ spec:
                             minimum: 1
                             default: 1
                           batchThreshold:
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             type: integer
                             minimum: 1
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                             type: integer
                             minimum: 1
                             maximum: 100
@@ -104,23 +106,26 @@ spec:
                             minimum: 1
                             default: 1
                           batchThreshold:
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             type: integer
                             minimum: 1
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                             type: integer
                             minimum: 1
                             maximum: 100
                             default: 50
                           delta:
-                            description: Nodes added after a passed batch, taken off after a failed one.
+                            description: The batch size grows by this number after a successful batch, and shrinks by it after
+                              a failure.
                             type: integer
                             minimum: 1
                             default: 1
@@ -134,23 +139,26 @@ spec:
                             minimum: 1
                             default: 1
                           batchThreshold:
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             type: integer
                             minimum: 1
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                             type: integer
                             minimum: 1
                             maximum: 100
                             default: 50
                           growthFactor:
-                            description: Factor after a passed batch, divisor after a failed one.
+                            description: The batch size is multiplied by this after a successful batch, and divided by it
+                              after a failure.
                             type: integer
                             minimum: 2
                             default: 2
@@ -164,17 +172,18 @@ spec:
                 required:
                 - budget
               compartments:
-                description: Kinds of nodes; a node belongs to the safest that selects it.
+                description: Groups of nodes. A node that matches several compartments belongs to the safest one.
                 type: array
                 items:
                   type: object
                   properties:
                     budget:
-                      description: How many of these nodes may be worked on at once.
+                      description: How many of these nodes may be in progress at a time.
                       type: object
                       properties:
                         percent:
-                          description: Share of the compartment's nodes, rounded down, at least one.
+                          description: Percentage of the compartment's nodes. It is rounded down, but allows at least one
+                            node.
                           type: integer
                           minimum: 1
                           maximum: 100
@@ -188,11 +197,11 @@ spec:
                       - required:
                         - count
                     strategy:
-                      description: How batch sizes develop; unset means batches of the budget's size.
+                      description: How the batch size changes. If unset, the budget is the batch size.
                       type: object
                       properties:
                         fixed:
-                          description: Batches of one size.
+                          description: Batches of a constant size.
                           type: object
                           properties:
                             initialBatch:
@@ -201,18 +210,19 @@ spec:
                               minimum: 1
                               default: 1
                             batchThreshold:
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                               type: integer
                               minimum: 1
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                               type: integer
                               minimum: 1
                               maximum: 100
@@ -227,24 +237,26 @@ spec:
                               minimum: 1
                               default: 1
                             batchThreshold:
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                               type: integer
                               minimum: 1
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                               type: integer
                               minimum: 1
                               maximum: 100
                               default: 50
                             delta:
-                              description: Nodes added after a passed batch, taken off after a failed one.
+                              description: The batch size grows by this number after a successful batch, and shrinks by it
+                                after a failure.
                               type: integer
                               minimum: 1
                               default: 1
@@ -258,24 +270,26 @@ spec:
                               minimum: 1
                               default: 1
                             batchThreshold:
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                               type: integer
                               minimum: 1
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                               type: integer
                               minimum: 1
                               maximum: 100
                               default: 50
                             growthFactor:
-                              description: Factor after a passed batch, divisor after a failed one.
+                              description: The batch size is multiplied by this after a successful batch, and divided by it
+                                after a failure.
                               type: integer
                               minimum: 2
                               default: 2
@@ -287,27 +301,27 @@ spec:
                       - required:
                         - exponential
                     name:
-                      description: Name, unique in the policy.
+                      description: Name of the compartment. Must be unique in the policy.
                       type: string
                       minLength: 1
                     selector:
-                      description: Nodes of the compartment.
+                      description: Selects the compartment's nodes.
                       type: object
                       properties:
                         matchLabels:
-                          description: Labels that must be there with these values.
+                          description: Labels that an object must have, with these values.
                           type: object
                           additionalProperties:
                             type: string
                             nullable: true
                         matchExpressions:
-                          description: Expressions that must all hold.
+                          description: Expressions that must all match.
                           type: array
                           items:
                             type: object
                             properties:
                               key:
-                                description: Label key that the expression is about.
+                                description: Label key that the expression applies to.
                                 type: string
                               operator:
                                 description: In, NotIn, Exists or DoesNotExist.
@@ -333,9 +347,9 @@ spec:
                   - name
                 x-kubernetes-list-type: atomic
               resetBatchStateOnCompletion:
-                description: Start with the first batch again when a rollout has completed or the packages change.
+                description: Restart from the first batch when a rollout completes or the packages change.
                 type: boolean
                 default: true
           status:
             type: object
-            description: 'Empty: a policy has no state of its own.'
+            description: Always empty. A DeploymentPolicy has no state.

@@ -44,11 +44,11 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'Work to be done on nodes: which nodes, what to run there, how fast to roll it out.'
+        description: A NodeWright rolls out packages to the nodes that it selects.
         properties:
           apiVersion:
             type: string
-            description: Version of this representation.
+            description: API version of the object.
           kind:
             type: string
             description: Kind of the object.
@@ -61,27 +61,27 @@ spec:
                 - rule: size(self) <= 50
                   message: the name must not be longer than 50 characters, to fit in node annotations
           spec:
-            description: What is to be done, where, and in which order.
+            description: The packages, the nodes to run them on, and the rollout settings.
             type: object
             properties:
               nodeSelectors:
-                description: Nodes this applies to; empty selects every node of the cluster.
+                description: Selects the nodes to change. An empty selector selects every node.
                 type: object
                 properties:
                   matchLabels:
-                    description: Labels that must be there with these values.
+                    description: Labels that an object must have, with these values.
                     type: object
                     additionalProperties:
                       type: string
                       nullable: true
                   matchExpressions:
-                    description: Expressions that must all hold.
+                    description: Expressions that must all match.
                     type: array
                     items:
                       type: object
                       properties:
                         key:
-                          description: Label key that the expression is about.
+                          description: Label key that the expression applies to.
                           type: string
                         operator:
                           description: In, NotIn, Exists or DoesNotExist.
@@ -103,44 +103,44 @@ spec:
                     x-kubernetes-list-type: atomic
                 x-kubernetes-map-type: atomic
               interruptionBudget:
-                description: How many nodes may be worked on at once; unset means all. Excludes deploymentPolicy.
+                description: How many nodes may be in progress at a time; all if unset. Cannot be used with deploymentPolicy.
                 type: object
                 properties:
                   percent:
-                    description: Share of the selected nodes, rounded down, at least one.
+                    description: Percentage of the selected nodes. It is rounded down, but allows at least one node.
                     type: integer
                     minimum: 0
                     maximum: 100
                   count:
-                    description: Number of nodes; 0 admits none.
+                    description: Number of nodes. With 0, no node starts.
                     type: integer
                     minimum: 0
                 x-kubernetes-validations:
                 - rule: '!has(self.percent) || !has(self.count)'
-                  message: has both percent and count; keep one of the two
+                  message: has both percent and count; set only one
               deploymentPolicy:
-                description: Name of the DeploymentPolicy for a rollout by compartments.
+                description: Name of the DeploymentPolicy that divides the rollout into compartments.
                 type: string
               deploymentPolicyOptions:
-                description: Overrides of the policy for this NodeWright.
+                description: Overrides DeploymentPolicy settings for this NodeWright.
                 type: object
                 properties:
                   resetBatchStateOnCompletion:
-                    description: Wins over the policy's own setting for this NodeWright (ROL-15). Unset leaves it to the policy.
+                    description: Overrides the policy's setting for this NodeWright. If unset, the policy's setting applies.
                     type: boolean
               pacing:
-                description: Rolling starts the next node as soon as one finishes; compartments with a strategy keep batches.
+                description: Rolling starts the next node as soon as one finishes. Compartments with a strategy use batches.
                 type: string
                 enum:
                 - Batches
                 - Rolling
                 default: Batches
               prePullImages:
-                description: Pull package and agent images to a node before it is selected and cordoned.
+                description: Pull package and agent images to a node before its batch starts and it is cordoned.
                 type: boolean
                 default: false
               workloads:
-                description: How nodes with protected pods and autoscalers are treated.
+                description: How the rollout handles protected pods and autoscalers.
                 type: object
                 properties:
                   honorPodAnnotation:
@@ -148,14 +148,14 @@ spec:
                     type: boolean
                     default: false
                   busyNodes:
-                    description: Cordon selects a node with protected pods and waits for them; Defer lets other nodes go first.
+                    description: Cordon cordons a node with protected pods and waits for them. Defer lets other nodes go first.
                     type: string
                     enum:
                     - Cordon
                     - Defer
                     default: Cordon
                   cordonAfter:
-                    description: 'With Defer: how long a node is passed over before it is cordoned anyway.'
+                    description: 'With busyNodes: Defer, how long a node is deferred before it is cordoned anyway.'
                     type: string
                     pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                     default: 24h
@@ -164,12 +164,12 @@ spec:
                     type: boolean
                     default: false
               priority:
-                description: Order among NodeWrights; lower runs first.
+                description: Order among NodeWrights. Lower values run first.
                 type: integer
                 minimum: 1
                 default: 200
               sequencing:
-                description: Whether later NodeWrights wait per node or for all nodes.
+                description: Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).
                 type: string
                 enum:
                 - node
@@ -180,7 +180,7 @@ spec:
                 type: object
                 properties:
                   checks:
-                    description: What must hold on a node, besides Ready=True.
+                    description: Checks that each node must pass, in addition to Ready=True.
                     type: array
                     items:
                       type: object
@@ -189,47 +189,47 @@ spec:
                           description: Name of the check in messages.
                           type: string
                         condition:
-                          description: The Node has this condition with this status.
+                          description: Passes if the Node has this condition with this status.
                           type: object
                           properties:
                             type:
                               description: Type of the Node condition.
                               type: string
                             status:
-                              description: 'The status it must have: "True", "False" or "Unknown", in quotes.'
+                              description: 'Required status: "True", "False" or "Unknown", in quotes.'
                               type: string
                           required:
                           - type
                           - status
                         allocatable:
-                          description: A resource of which the node has at least as much as before the change; a new node
-                            more than 0.
+                          description: Name of a resource. Passes if the node's allocatable amount is at least what it was
+                            before the change. On a new node, the amount must be above 0.
                           type: string
                         pod:
-                          description: At least one such pod is on the node, and all are Ready.
+                          description: Passes if the node has at least one matching pod, and all matching pods are Ready.
                           type: object
                           properties:
                             namespace:
                               description: Namespace of the pods.
                               type: string
                             selector:
-                              description: Labels of the pods; empty selects every pod of the namespace.
+                              description: Selects the pods. An empty selector selects every pod in the namespace.
                               type: object
                               properties:
                                 matchLabels:
-                                  description: Labels that must be there with these values.
+                                  description: Labels that an object must have, with these values.
                                   type: object
                                   additionalProperties:
                                     type: string
                                     nullable: true
                                 matchExpressions:
-                                  description: Expressions that must all hold.
+                                  description: Expressions that must all match.
                                   type: array
                                   items:
                                     type: object
                                     properties:
                                       key:
-                                        description: Label key that the expression is about.
+                                        description: Label key that the expression applies to.
                                         type: string
                                       operator:
                                         description: In, NotIn, Exists or DoesNotExist.
@@ -253,56 +253,56 @@ spec:
                           required:
                           - namespace
                         hook:
-                          description: Name of a Health hook that must allow.
+                          description: Name of a Health hook. Passes if the hook allows the node.
                           type: string
                       required:
                       - name
                     x-kubernetes-list-type: atomic
                   timeout:
-                    description: Time for the checks to pass; 15m if unset.
+                    description: How long to wait for the checks to pass. Defaults to 15m.
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                     x-kubernetes-int-or-string: true
                   stableFor:
-                    description: How long the checks must pass before the uncordon; 1m if unset.
+                    description: How long the checks must keep passing before the node is uncordoned. Defaults to 1m.
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                     x-kubernetes-int-or-string: true
                   soak:
-                    description: Time under workloads before the node counts as succeeded; none if unset.
+                    description: How long a node must stay healthy under workloads to count as succeeded. No soak if unset.
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                     x-kubernetes-int-or-string: true
                   maxFailed:
-                    description: Failed nodes that are tolerated; one more halts the rollout.
+                    description: Number of nodes that may fail. The rollout halts when more fail.
                     type: integer
                     minimum: 0
                     default: 0
                   approveAfter:
-                    description: Batches after which a person must approve.
+                    description: Numbers of the batches after which the rollout waits for approval.
                     type: array
                     items:
                       type: integer
                     x-kubernetes-list-type: atomic
               hooks:
-                description: Endpoints that can hold the rollout or are notified.
+                description: External endpoints that can block the rollout or receive notifications.
                 type: array
                 items:
                   type: object
                   properties:
                     name:
-                      description: Unique among the hooks.
+                      description: Name of the hook. Must be unique.
                       type: string
                       minLength: 1
                       maxLength: 253
                     when:
-                      description: When it is called.
+                      description: When the hook is called.
                       type: string
                       enum:
                       - BeforeBatch
@@ -315,17 +315,18 @@ spec:
                       minLength: 1
                       maxLength: 253
                     query:
-                      description: PromQL that allows when it returns no series. $node stands for the node's name.
+                      description: PromQL query. The hook allows the rollout if it returns no series. $node is the node's
+                        name.
                       type: string
                     timeout:
-                      description: Limit of one call; 10s if unset.
+                      description: Timeout of one call. Defaults to 10s.
                       anyOf:
                       - type: integer
                       - type: string
                       pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                       x-kubernetes-int-or-string: true
                     interval:
-                      description: Time between calls; 30s if unset.
+                      description: Time between calls. Defaults to 30s.
                       anyOf:
                       - type: integer
                       - type: string
@@ -337,27 +338,27 @@ spec:
                   - endpoint
                 x-kubernetes-list-type: atomic
               serial:
-                description: One package at a time on each node.
+                description: Run one package at a time on each node.
                 type: boolean
                 default: false
               podNonInterruptLabels:
-                description: Pods that must have left a node before its drain begins; empty protects none.
+                description: Selects pods that must finish before their node is drained. An empty selector protects no pods.
                 type: object
                 properties:
                   matchLabels:
-                    description: Labels that must be there with these values.
+                    description: Labels that an object must have, with these values.
                     type: object
                     additionalProperties:
                       type: string
                       nullable: true
                   matchExpressions:
-                    description: Expressions that must all hold.
+                    description: Expressions that must all match.
                     type: array
                     items:
                       type: object
                       properties:
                         key:
-                          description: Label key that the expression is about.
+                          description: Label key that the expression applies to.
                           type: string
                         operator:
                           description: In, NotIn, Exists or DoesNotExist.
@@ -395,11 +396,11 @@ spec:
                     type: boolean
                     default: true
                   ignoreDaemonSets:
-                    description: Leave pods of DaemonSets alone.
+                    description: Do not evict DaemonSet pods.
                     type: boolean
                     default: true
                   timeout:
-                    description: Bounds the whole drain; unset or 0 means no timeout.
+                    description: Timeout of the whole drain. Unset or 0 means no timeout.
                     anyOf:
                     - type: integer
                     - type: string
@@ -413,27 +414,27 @@ spec:
                     pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                     x-kubernetes-int-or-string: true
                   evictSystemPods:
-                    description: When true, pods in kube-system and pods that tolerate the cordon are evicted too. Unset leaves
-                      them.
+                    description: Also evict pods in kube-system and pods that tolerate the cordon. If unset, they are not
+                      evicted.
                     type: boolean
                   skipPods:
-                    description: Pods that a drain neither evicts nor waits for; must not be empty.
+                    description: Selects pods that the drain does not evict or wait for. Must not be empty.
                     type: object
                     properties:
                       matchLabels:
-                        description: Labels that must be there with these values.
+                        description: Labels that an object must have, with these values.
                         type: object
                         additionalProperties:
                           type: string
                           nullable: true
                       matchExpressions:
-                        description: Expressions that must all hold.
+                        description: Expressions that must all match.
                         type: array
                         items:
                           type: object
                           properties:
                             key:
-                              description: Label key that the expression is about.
+                              description: Label key that the expression applies to.
                               type: string
                             operator:
                               description: In, NotIn, Exists or DoesNotExist.
@@ -462,7 +463,7 @@ spec:
                   type: object
                   properties:
                     key:
-                      description: Taint key; empty with operator Exists matches every key.
+                      description: Taint key. An empty key with operator Exists matches every key.
                       type: string
                     operator:
                       description: Exists or Equal; empty means Equal.
@@ -483,15 +484,15 @@ spec:
                       - NoExecute
                       - ''
                     tolerationSeconds:
-                      description: 'With effect NoExecute: how long the taint is tolerated; unset means for ever.'
+                      description: How long a NoExecute taint is tolerated. If unset, it is tolerated forever.
                       type: integer
                 x-kubernetes-list-type: atomic
               runtimeRequired:
-                description: A node must complete this before workloads may run there.
+                description: A node must complete this NodeWright before workloads may run on it.
                 type: boolean
                 default: false
               autoTaintNewNodes:
-                description: Put the runtime-required taint on new selected nodes; needs runtimeRequired.
+                description: Add the runtime-required taint to new selected nodes. Requires runtimeRequired.
                 type: boolean
                 default: false
               runtimeRequiredCordonAfter:
@@ -499,16 +500,16 @@ spec:
                 type: boolean
                 default: false
               packages:
-                description: The work, by package name.
+                description: The packages to run on each node, by name.
                 type: object
                 additionalProperties:
                   type: object
                   properties:
                     name:
-                      description: 'Must not be set: the key of the map is the name.'
+                      description: Must not be set. The package's key in packages is its name.
                       type: string
                     version:
-                      description: Semver without a leading v; the image tag and the ordering key.
+                      description: Semantic version without a leading v. It is the image tag, and raising it starts an upgrade.
                       type: string
                       maxLength: 128
                       pattern: ^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-(0|[1-9][0-9]*|[0-9]*[a-zA-Z-][0-9a-zA-Z-]*)(\.(0|[1-9][0-9]*|[0-9]*[a-zA-Z-][0-9a-zA-Z-]*))*)?(\+[0-9a-zA-Z-]+(\.[0-9a-zA-Z-]+)*)?$
@@ -518,15 +519,15 @@ spec:
                       minLength: 1
                       pattern: ^(([a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?(\.[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?)+(:[0-9]+)?|[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?:[0-9]+|localhost|\[[a-fA-F0-9:]+\](:[0-9]+)?)/)?[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*(/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*$
                     containerSHA:
-                      description: sha256 digest that pins the image's bytes.
+                      description: A sha256 digest. If set, the image is pulled by this digest instead of by tag.
                       type: string
                       pattern: ^(sha256:[0-9a-f]{64})?$
                     interrupt:
-                      description: Interrupt to run after the package was applied.
+                      description: Interrupt to run after the package is applied.
                       type: object
                       properties:
                         type:
-                          description: What runs on the host.
+                          description: Type of the interrupt, such as a reboot or a service restart.
                           type: string
                           enum:
                           - service
@@ -534,7 +535,7 @@ spec:
                           - noop
                           - restartAllServices
                         services:
-                          description: Units to restart; only for type service.
+                          description: The systemd units to restart. Only for type service.
                           type: array
                           items:
                             type: string
@@ -542,24 +543,24 @@ spec:
                       required:
                       - type
                     dependsOn:
-                      description: 'Packages that must be complete first: name to version.'
+                      description: Packages that must be complete on the node first, as a map of name to version.
                       type: object
                       additionalProperties:
                         type: string
                         minLength: 1
                     configMap:
-                      description: 'Configuration files for the package: name to content.'
+                      description: Configuration files for the package, as a map of file name to content.
                       type: object
                       additionalProperties:
                         type: string
                     configInterrupts:
-                      description: Interrupt to run when a key of configMap changes; the key may contain * as a wildcard.
+                      description: Interrupt to run when a configMap key changes. A key may contain * as a wildcard.
                       type: object
                       additionalProperties:
                         type: object
                         properties:
                           type:
-                            description: What runs on the host.
+                            description: Type of the interrupt, such as a reboot or a service restart.
                             type: string
                             enum:
                             - service
@@ -567,7 +568,7 @@ spec:
                             - noop
                             - restartAllServices
                           services:
-                            description: Units to restart; only for type service.
+                            description: The systemd units to restart. Only for type service.
                             type: array
                             items:
                               type: string
@@ -575,7 +576,7 @@ spec:
                         required:
                         - type
                     env:
-                      description: Environment of the package's containers, as in a pod.
+                      description: Environment variables of the package's containers, as in a pod.
                       type: array
                       items:
                         type: object
@@ -586,10 +587,10 @@ spec:
                             description: Name of the variable.
                           value:
                             type: string
-                            description: Its value.
+                            description: Value of the variable.
                           valueFrom:
                             type: object
-                            description: Where the value comes from instead.
+                            description: Source of the value. Cannot be used with value.
                             properties:
                               configMapKeyRef:
                                 type: object
@@ -600,10 +601,10 @@ spec:
                                     description: Name of the ConfigMap.
                                   key:
                                     type: string
-                                    description: Key in it.
+                                    description: The key to select.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the ConfigMap or its key may be missing.
                                 required:
                                 - key
                                 x-kubernetes-map-type: atomic
@@ -616,10 +617,10 @@ spec:
                                     description: Name of the Secret.
                                   key:
                                     type: string
-                                    description: Key in it.
+                                    description: The key to select.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the Secret or its key may be missing.
                                 required:
                                 - key
                                 x-kubernetes-map-type: atomic
@@ -629,7 +630,7 @@ spec:
                                 properties:
                                   apiVersion:
                                     type: string
-                                    description: Version of the schema of the field, v1 if unset.
+                                    description: API version of the field's schema. Defaults to v1.
                                   fieldPath:
                                     type: string
                                     description: Path of the field.
@@ -642,12 +643,12 @@ spec:
                                 properties:
                                   containerName:
                                     type: string
-                                    description: Name of the container, this one if unset.
+                                    description: Name of the container. Defaults to the current container.
                                   resource:
                                     type: string
-                                    description: The resource, as limits.cpu.
+                                    description: The resource, such as limits.cpu.
                                   divisor:
-                                    description: Unit of the value, 1 if unset.
+                                    description: Unit of the value. Defaults to 1.
                                     anyOf:
                                     - type: integer
                                     - type: string
@@ -665,13 +666,13 @@ spec:
                                     description: Name of the volume.
                                   path:
                                     type: string
-                                    description: Path of the file in it.
+                                    description: Path of the file in the volume.
                                   key:
                                     type: string
                                     description: Name of the variable in the file.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the file or its key may be missing.
                                 required:
                                 - key
                                 - path
@@ -681,10 +682,10 @@ spec:
                         - name
                       x-kubernetes-list-type: atomic
                     agentImageOverride:
-                      description: Agent image with tag, for this package only.
+                      description: Overrides the agent image for this package. Include the tag.
                       type: string
                     resources:
-                      description: CPU and memory of the package's containers; all four or none.
+                      description: CPU and memory of the package's containers. Set all four fields or none.
                       type: object
                       properties:
                         cpuRequest:
@@ -695,7 +696,7 @@ spec:
                           pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+|[KMGTPE]i|[numkMGTPE])?$
                           x-kubernetes-int-or-string: true
                         cpuLimit:
-                          description: CPU limit, at least the request.
+                          description: CPU limit. Must be at least cpuRequest.
                           anyOf:
                           - type: integer
                           - type: string
@@ -709,7 +710,7 @@ spec:
                           pattern: ^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+|[KMGTPE]i|[numkMGTPE])?$
                           x-kubernetes-int-or-string: true
                         memoryLimit:
-                          description: Memory limit, at least the request.
+                          description: Memory limit. Must be at least memoryRequest.
                           anyOf:
                           - type: integer
                           - type: string
@@ -730,22 +731,22 @@ spec:
                       pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                       x-kubernetes-int-or-string: true
                     stageTimeout:
-                      description: Bounds one attempt at each stage, for an interrupt the whole stage; 0 means no bound.
+                      description: Timeout of one attempt at a stage, or of a whole interrupt stage. 0 means no timeout.
                       anyOf:
                       - type: integer
                       - type: string
                       pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                       x-kubernetes-int-or-string: true
                     uninstall:
-                      description: Explicit uninstall.
+                      description: Settings for uninstalling the package.
                       type: object
                       properties:
                         enabled:
-                          description: The package can uninstall what it did.
+                          description: Whether the package supports uninstalling.
                           type: boolean
                           default: false
                         apply:
-                          description: Uninstall it from every node.
+                          description: Uninstall the package from every node. Requires enabled.
                           type: boolean
                           default: false
                   required:
@@ -753,14 +754,14 @@ spec:
                   - image
             default: {}
           status:
-            description: What the operator has seen and done; editing it changes nothing.
+            description: The status that the operator reports. Editing it has no effect.
             type: object
             properties:
               observedGeneration:
-                description: Generation of the spec that has been computed.
+                description: Generation of the spec that this status describes.
                 type: integer
               status:
-                description: Status of the whole.
+                description: Overall status of the NodeWright.
                 type: string
               nodeStatus:
                 description: Status of each selected node.
@@ -769,36 +770,36 @@ spec:
                   type: string
                 x-kubernetes-map-type: atomic
               nodeState:
-                description: Each node's entries, by package|version.
+                description: State of each package on each node, keyed by package|version.
                 type: object
                 additionalProperties:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-map-type: atomic
               conditions:
-                description: Conditions by type.
+                description: The NodeWright's conditions.
                 type: array
                 items:
                   type: object
                   properties:
                     type:
-                      description: Type, unique in the list.
+                      description: Type of the condition. Unique in the list.
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: One word for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: Human-readable details.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
                       type: string
                       format: date-time
                     observedGeneration:
-                      description: Generation of the spec it was computed for.
+                      description: Generation of the spec that the condition describes.
                       type: integer
                   required:
                   - type
@@ -809,31 +810,31 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
               nodeBootIds:
-                description: Boot ID each node's work was done under.
+                description: Boot ID that each node had when its packages ran.
                 type: object
                 additionalProperties:
                   type: string
                 x-kubernetes-map-type: atomic
               nodePriority:
-                description: When each node was picked.
+                description: When each node was selected for a batch.
                 type: object
                 additionalProperties:
                   type: string
                 x-kubernetes-map-type: atomic
               nodeOrder:
-                description: SKYHOOK_NODE_ORDER of each picked node.
+                description: SKYHOOK_NODE_ORDER of each node that was selected for a batch.
                 type: object
                 additionalProperties:
                   type: integer
                 x-kubernetes-map-type: atomic
               nodeOrderOffset:
-                description: The next number to give.
+                description: The next SKYHOOK_NODE_ORDER to assign.
                 type: integer
               rollout:
-                description: Rises whenever batch state returns to its start.
+                description: A counter that increases whenever the batch state is reset.
                 type: integer
               configUpdates:
-                description: Changed configMap keys of each package that are not settled yet.
+                description: For each package, the changed configMap keys whose rollout is pending.
                 type: object
                 additionalProperties:
                   type: array
@@ -842,38 +843,38 @@ spec:
                   x-kubernetes-list-type: atomic
                 x-kubernetes-map-type: atomic
               compartmentStatuses:
-                description: Each compartment of the rollout.
+                description: Status of each compartment.
                 type: object
                 additionalProperties:
                   type: object
                   properties:
                     matched:
-                      description: Nodes of the compartment.
+                      description: Number of nodes in the compartment.
                       type: integer
                     ceiling:
-                      description: Nodes its budget allows at once.
+                      description: Number of nodes that the budget allows at a time.
                       type: integer
                     inProgress:
-                      description: Nodes being worked on.
+                      description: Number of nodes in progress.
                       type: integer
                     completed:
-                      description: Complete nodes.
+                      description: Number of complete nodes.
                       type: integer
                     progressPercent:
-                      description: Complete and erroring nodes, in percent of all.
+                      description: Percentage of the nodes that are complete or erroring.
                       type: integer
                     batchState:
-                      description: Where the rollout is.
+                      description: Progress of the compartment's batches.
                       type: object
                       properties:
                         currentBatch:
-                          description: Number of the batch, from 1.
+                          description: Number of the current batch, starting at 1.
                           type: integer
                         evaluated:
                           description: Whether the current batch has been evaluated.
                           type: boolean
                         consecutiveFailures:
-                          description: Failed batches in a row.
+                          description: Number of consecutive failed batches.
                           type: integer
                         completedNodes:
                           description: Nodes that succeeded since the batch state was last reset.
@@ -882,20 +883,20 @@ spec:
                           description: Nodes that failed since the batch state was last reset.
                           type: integer
                         shouldStop:
-                          description: No new batch is picked until the batch state is reset.
+                          description: If true, no new batch starts until the batch state is reset.
                           type: boolean
                         lastBatchSize:
-                          description: Size the strategy gave the last batch.
+                          description: Size of the last batch, as set by the strategy.
                           type: integer
                         lastBatchFailed:
                           description: Whether the last batch failed.
                           type: boolean
                 x-kubernetes-map-type: atomic
               nodesInProgress:
-                description: Nodes being worked on.
+                description: Number of nodes in progress.
                 type: integer
               completeNodes:
-                description: Complete of all selected nodes, as 3/5.
+                description: Complete nodes out of all selected nodes, such as 3/5.
                 type: string
               revision:
                 description: Digest of the packages' versions and applied configurations.

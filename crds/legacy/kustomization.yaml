@@ -1,4 +1,4 @@
-# Not part of `deploy`: only for a cluster that has objects of the legacy group, or is to get them back (docs/migration.md).
+# Not part of `deploy`. Apply these only to a cluster that has legacy objects, or to restore them (docs/migration.md).
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -24,11 +24,11 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'Read-only, for the time of a migration: mirrored to the DeploymentPolicy of its name.'
+        description: Read-only during the migration. It is mirrored to the DeploymentPolicy with the same name.
         properties:
           apiVersion:
             type: string
-            description: Version of this representation.
+            description: API version of the object.
           kind:
             type: string
             description: Kind of the object.
@@ -39,33 +39,33 @@ spec:
                 type: string
           spec:
             type: object
-            description: How many nodes of each kind at once.
+            description: The compartments, with their budgets and strategies.
             x-kubernetes-preserve-unknown-fields: true
             properties:
               default:
                 type: object
-                description: For nodes that no compartment's selector matches; unset admits all of them at once.
+                description: Budget and strategy for nodes that no compartment selects. If unset, they all start together.
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   budget:
                     type: object
-                    description: How many of these nodes may be worked on at once.
+                    description: How many of these nodes may be in progress at a time.
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
                       percent:
                         type: integer
-                        description: Share of the compartment's nodes, rounded down, at least one.
+                        description: Percentage of the compartment's nodes. It is rounded down, but allows at least one node.
                       count:
                         type: integer
                         description: Number of nodes.
                   strategy:
                     type: object
-                    description: How batch sizes develop; unset means batches of the budget's size.
+                    description: How the batch size changes. If unset, the budget is the batch size.
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
                       fixed:
                         type: object
-                        description: Batches of one size.
+                        description: Batches of a constant size.
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
                           initialBatch:
@@ -73,13 +73,15 @@ spec:
                             description: Size of the first batch.
                           batchThreshold:
                             type: integer
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                           safetyLimit:
                             type: integer
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                       linear:
                         type: object
                         description: Batches that grow by a number of nodes.
@@ -90,16 +92,19 @@ spec:
                             description: Size of the first batch.
                           batchThreshold:
                             type: integer
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                           safetyLimit:
                             type: integer
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                           delta:
                             type: integer
-                            description: Nodes added after a passed batch, taken off after a failed one.
+                            description: The batch size grows by this number after a successful batch, and shrinks by it after
+                              a failure.
                       exponential:
                         type: object
                         description: Batches that grow by a factor.
@@ -110,42 +115,46 @@ spec:
                             description: Size of the first batch.
                           batchThreshold:
                             type: integer
-                            description: Percent of a batch that must succeed for it to pass.
+                            description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Failed batches in a row that stop the compartment; unset means none does.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                              stops.
                           safetyLimit:
                             type: integer
-                            description: Percent of progress from which failures neither stop the compartment nor shrink batches.
+                            description: Once progress reaches this percentage, failures no longer stop the compartment or
+                              shrink batches.
                           growthFactor:
                             type: integer
-                            description: Factor after a passed batch, divisor after a failed one.
+                            description: The batch size is multiplied by this after a successful batch, and divided by it
+                              after a failure.
               compartments:
                 type: array
-                description: Kinds of nodes; a node belongs to the safest that selects it.
+                description: Groups of nodes. A node that matches several compartments belongs to the safest one.
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     budget:
                       type: object
-                      description: How many of these nodes may be worked on at once.
+                      description: How many of these nodes may be in progress at a time.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         percent:
                           type: integer
-                          description: Share of the compartment's nodes, rounded down, at least one.
+                          description: Percentage of the compartment's nodes. It is rounded down, but allows at least one
+                            node.
                         count:
                           type: integer
                           description: Number of nodes.
                     strategy:
                       type: object
-                      description: How batch sizes develop; unset means batches of the budget's size.
+                      description: How the batch size changes. If unset, the budget is the batch size.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         fixed:
                           type: object
-                          description: Batches of one size.
+                          description: Batches of a constant size.
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             initialBatch:
@@ -153,14 +162,15 @@ spec:
                               description: Size of the first batch.
                             batchThreshold:
                               type: integer
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                             safetyLimit:
                               type: integer
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                         linear:
                           type: object
                           description: Batches that grow by a number of nodes.
@@ -171,17 +181,19 @@ spec:
                               description: Size of the first batch.
                             batchThreshold:
                               type: integer
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                             safetyLimit:
                               type: integer
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                             delta:
                               type: integer
-                              description: Nodes added after a passed batch, taken off after a failed one.
+                              description: The batch size grows by this number after a successful batch, and shrinks by it
+                                after a failure.
                         exponential:
                           type: object
                           description: Batches that grow by a factor.
@@ -192,41 +204,43 @@ spec:
                               description: Size of the first batch.
                             batchThreshold:
                               type: integer
-                              description: Percent of a batch that must succeed for it to pass.
+                              description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Failed batches in a row that stop the compartment; unset means none does.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
+                                stops.
                             safetyLimit:
                               type: integer
-                              description: Percent of progress from which failures neither stop the compartment nor shrink
-                                batches.
+                              description: Once progress reaches this percentage, failures no longer stop the compartment
+                                or shrink batches.
                             growthFactor:
                               type: integer
-                              description: Factor after a passed batch, divisor after a failed one.
+                              description: The batch size is multiplied by this after a successful batch, and divided by it
+                                after a failure.
                     name:
                       type: string
-                      description: Name, unique in the policy.
+                      description: Name of the compartment. Must be unique in the policy.
                     selector:
                       type: object
-                      description: Nodes of the compartment.
+                      description: Selects the compartment's nodes.
                       x-kubernetes-map-type: atomic
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         matchLabels:
                           type: object
-                          description: Labels that must be there with these values.
+                          description: Labels that an object must have, with these values.
                           additionalProperties:
                             type: string
                         matchExpressions:
                           type: array
-                          description: Expressions that must all hold.
+                          description: Expressions that must all match.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               key:
                                 type: string
-                                description: Label key that the expression is about.
+                                description: Label key that the expression applies to.
                               operator:
                                 type: string
                                 description: In, NotIn, Exists or DoesNotExist.
@@ -237,8 +251,8 @@ spec:
                                   type: string
               resetBatchStateOnCompletion:
                 type: boolean
-                description: Start with the first batch again when a rollout has completed or the packages change.
+                description: Restart from the first batch when a rollout completes or the packages change.
           status:
             type: object
-            description: 'Empty: a policy has no state of its own.'
+            description: Always empty. A DeploymentPolicy has no state.
             x-kubernetes-preserve-unknown-fields: true

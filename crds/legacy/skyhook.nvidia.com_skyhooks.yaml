@@ -30,11 +30,11 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: 'Read-only, for the time of a migration: mirrored to the NodeWright of its name.'
+        description: Read-only during the migration. It is mirrored to the NodeWright with the same name.
         properties:
           apiVersion:
             type: string
-            description: Version of this representation.
+            description: API version of the object.
           kind:
             type: string
             description: Kind of the object.
@@ -45,30 +45,30 @@ spec:
                 type: string
           spec:
             type: object
-            description: What is to be done, where, and in which order.
+            description: The packages, the nodes to run them on, and the rollout settings.
             x-kubernetes-preserve-unknown-fields: true
             properties:
               nodeSelectors:
                 type: object
-                description: Nodes this applies to; empty selects every node of the cluster.
+                description: Selects the nodes to change. An empty selector selects every node.
                 x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   matchLabels:
                     type: object
-                    description: Labels that must be there with these values.
+                    description: Labels that an object must have, with these values.
                     additionalProperties:
                       type: string
                   matchExpressions:
                     type: array
-                    description: Expressions that must all hold.
+                    description: Expressions that must all match.
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         key:
                           type: string
-                          description: Label key that the expression is about.
+                          description: Label key that the expression applies to.
                         operator:
                           type: string
                           description: In, NotIn, Exists or DoesNotExist.
@@ -79,56 +79,56 @@ spec:
                             type: string
               interruptionBudget:
                 type: object
-                description: How many nodes may be worked on at once; unset means all. Excludes deploymentPolicy.
+                description: How many nodes may be in progress at a time; all if unset. Cannot be used with deploymentPolicy.
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   percent:
                     type: integer
-                    description: Share of the selected nodes, rounded down, at least one.
+                    description: Percentage of the selected nodes. It is rounded down, but allows at least one node.
                   count:
                     type: integer
-                    description: Number of nodes; 0 admits none.
+                    description: Number of nodes. With 0, no node starts.
               deploymentPolicy:
                 type: string
-                description: Name of the DeploymentPolicy for a rollout by compartments.
+                description: Name of the DeploymentPolicy that divides the rollout into compartments.
               deploymentPolicyOptions:
                 type: object
-                description: Overrides of the policy for this NodeWright.
+                description: Overrides DeploymentPolicy settings for this NodeWright.
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   resetBatchStateOnCompletion:
                     type: boolean
-                    description: Wins over the policy's own setting for this NodeWright (ROL-15). Unset leaves it to the policy.
+                    description: Overrides the policy's setting for this NodeWright. If unset, the policy's setting applies.
               priority:
                 type: integer
-                description: Order among NodeWrights; lower runs first.
+                description: Order among NodeWrights. Lower values run first.
               sequencing:
                 type: string
-                description: Whether later NodeWrights wait per node or for all nodes.
+                description: Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).
               serial:
                 type: boolean
-                description: One package at a time on each node.
+                description: Run one package at a time on each node.
               podNonInterruptLabels:
                 type: object
-                description: Pods that must have left a node before its drain begins; empty protects none.
+                description: Selects pods that must finish before their node is drained. An empty selector protects no pods.
                 x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   matchLabels:
                     type: object
-                    description: Labels that must be there with these values.
+                    description: Labels that an object must have, with these values.
                     additionalProperties:
                       type: string
                   matchExpressions:
                     type: array
-                    description: Expressions that must all hold.
+                    description: Expressions that must all match.
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         key:
                           type: string
-                          description: Label key that the expression is about.
+                          description: Label key that the expression applies to.
                         operator:
                           type: string
                           description: In, NotIn, Exists or DoesNotExist.
@@ -153,9 +153,9 @@ spec:
                     description: When false, pods without a controller block the drain.
                   ignoreDaemonSets:
                     type: boolean
-                    description: Leave pods of DaemonSets alone.
+                    description: Do not evict DaemonSet pods.
                   timeout:
-                    description: Bounds the whole drain; unset or 0 means no timeout.
+                    description: Timeout of the whole drain. Unset or 0 means no timeout.
                     x-kubernetes-int-or-string: true
                   gracePeriod:
                     description: Overrides the pods' own termination grace period.
@@ -169,7 +169,7 @@ spec:
                   properties:
                     key:
                       type: string
-                      description: Taint key; empty with operator Exists matches every key.
+                      description: Taint key. An empty key with operator Exists matches every key.
                     operator:
                       type: string
                       description: Exists or Equal; empty means Equal.
@@ -181,76 +181,76 @@ spec:
                       description: NoSchedule, PreferNoSchedule or NoExecute; empty matches every effect.
                     tolerationSeconds:
                       type: integer
-                      description: 'With effect NoExecute: how long the taint is tolerated; unset means for ever.'
+                      description: How long a NoExecute taint is tolerated. If unset, it is tolerated forever.
               runtimeRequired:
                 type: boolean
-                description: A node must complete this before workloads may run there.
+                description: A node must complete this NodeWright before workloads may run on it.
               autoTaintNewNodes:
                 type: boolean
-                description: Put the runtime-required taint on new selected nodes; needs runtimeRequired.
+                description: Add the runtime-required taint to new selected nodes. Requires runtimeRequired.
               runtimeRequiredCordonAfter:
                 type: boolean
                 description: Leave the node cordoned when the runtime-required taint is removed.
               packages:
                 type: object
-                description: The work, by package name.
+                description: The packages to run on each node, by name.
                 additionalProperties:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     name:
                       type: string
-                      description: 'Must not be set: the key of the map is the name.'
+                      description: Must not be set. The package's key in packages is its name.
                     version:
                       type: string
-                      description: Semver without a leading v; the image tag and the ordering key.
+                      description: Semantic version without a leading v. It is the image tag, and raising it starts an upgrade.
                     image:
                       type: string
                       description: Registry and repository, without tag and digest.
                     containerSHA:
                       type: string
-                      description: sha256 digest that pins the image's bytes.
+                      description: A sha256 digest. If set, the image is pulled by this digest instead of by tag.
                     interrupt:
                       type: object
-                      description: Interrupt to run after the package was applied.
+                      description: Interrupt to run after the package is applied.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         type:
                           type: string
-                          description: What runs on the host.
+                          description: Type of the interrupt, such as a reboot or a service restart.
                         services:
                           type: array
-                          description: Units to restart; only for type service.
+                          description: The systemd units to restart. Only for type service.
                           items:
                             type: string
                     dependsOn:
                       type: object
-                      description: 'Packages that must be complete first: name to version.'
+                      description: Packages that must be complete on the node first, as a map of name to version.
                       additionalProperties:
                         type: string
                     configMap:
                       type: object
-                      description: 'Configuration files for the package: name to content.'
+                      description: Configuration files for the package, as a map of file name to content.
                       additionalProperties:
                         type: string
                     configInterrupts:
                       type: object
-                      description: Interrupt to run when a key of configMap changes; the key may contain * as a wildcard.
+                      description: Interrupt to run when a configMap key changes. A key may contain * as a wildcard.
                       additionalProperties:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
                           type:
                             type: string
-                            description: What runs on the host.
+                            description: Type of the interrupt, such as a reboot or a service restart.
                           services:
                             type: array
-                            description: Units to restart; only for type service.
+                            description: The systemd units to restart. Only for type service.
                             items:
                               type: string
                     env:
                       type: array
-                      description: Environment of the package's containers, as in a pod.
+                      description: Environment variables of the package's containers, as in a pod.
                       items:
                         type: object
                         description: An environment variable, as in a pod.
@@ -261,10 +261,10 @@ spec:
                             description: Name of the variable.
                           value:
                             type: string
-                            description: Its value.
+                            description: Value of the variable.
                           valueFrom:
                             type: object
-                            description: Where the value comes from instead.
+                            description: Source of the value. Cannot be used with value.
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               configMapKeyRef:
@@ -278,10 +278,10 @@ spec:
                                     description: Name of the ConfigMap.
                                   key:
                                     type: string
-                                    description: Key in it.
+                                    description: The key to select.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the ConfigMap or its key may be missing.
                               secretKeyRef:
                                 type: object
                                 description: A key of a Secret in the operator's namespace.
@@ -293,10 +293,10 @@ spec:
                                     description: Name of the Secret.
                                   key:
                                     type: string
-                                    description: Key in it.
+                                    description: The key to select.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the Secret or its key may be missing.
                               fieldRef:
                                 type: object
                                 description: A field of the pod.
@@ -305,7 +305,7 @@ spec:
                                 properties:
                                   apiVersion:
                                     type: string
-                                    description: Version of the schema of the field, v1 if unset.
+                                    description: API version of the field's schema. Defaults to v1.
                                   fieldPath:
                                     type: string
                                     description: Path of the field.
@@ -317,12 +317,12 @@ spec:
                                 properties:
                                   containerName:
                                     type: string
-                                    description: Name of the container, this one if unset.
+                                    description: Name of the container. Defaults to the current container.
                                   resource:
                                     type: string
-                                    description: The resource, as limits.cpu.
+                                    description: The resource, such as limits.cpu.
                                   divisor:
-                                    description: Unit of the value, 1 if unset.
+                                    description: Unit of the value. Defaults to 1.
                                     x-kubernetes-int-or-string: true
                               fileKeyRef:
                                 type: object
@@ -335,61 +335,61 @@ spec:
                                     description: Name of the volume.
                                   path:
                                     type: string
-                                    description: Path of the file in it.
+                                    description: Path of the file in the volume.
                                   key:
                                     type: string
                                     description: Name of the variable in the file.
                                   optional:
                                     type: boolean
-                                    description: Whether it may be missing.
+                                    description: Whether the file or its key may be missing.
                     agentImageOverride:
                       type: string
-                      description: Agent image with tag, for this package only.
+                      description: Overrides the agent image for this package. Include the tag.
                     resources:
                       type: object
-                      description: CPU and memory of the package's containers; all four or none.
+                      description: CPU and memory of the package's containers. Set all four fields or none.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         cpuRequest:
                           description: CPU request.
                           x-kubernetes-int-or-string: true
                         cpuLimit:
-                          description: CPU limit, at least the request.
+                          description: CPU limit. Must be at least cpuRequest.
                           x-kubernetes-int-or-string: true
                         memoryRequest:
                           description: Memory request.
                           x-kubernetes-int-or-string: true
                         memoryLimit:
-                          description: Memory limit, at least the request.
+                          description: Memory limit. Must be at least memoryRequest.
                           x-kubernetes-int-or-string: true
                     gracefulShutdown:
                       description: Termination grace period of the package's pods.
                       x-kubernetes-int-or-string: true
                     stageTimeout:
-                      description: Bounds one attempt at each stage, for an interrupt the whole stage; 0 means no bound.
+                      description: Timeout of one attempt at a stage, or of a whole interrupt stage. 0 means no timeout.
                       x-kubernetes-int-or-string: true
                     uninstall:
                       type: object
-                      description: Explicit uninstall.
+                      description: Settings for uninstalling the package.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         enabled:
                           type: boolean
-                          description: The package can uninstall what it did.
+                          description: Whether the package supports uninstalling.
                         apply:
                           type: boolean
-                          description: Uninstall it from every node.
+                          description: Uninstall the package from every node. Requires enabled.
           status:
             type: object
-            description: What the operator has seen and done; editing it changes nothing.
+            description: The status that the operator reports. Editing it has no effect.
             x-kubernetes-preserve-unknown-fields: true
             properties:
               observedGeneration:
                 type: integer
-                description: Generation of the spec that has been computed.
+                description: Generation of the spec that this status describes.
               status:
                 type: string
-                description: Status of the whole.
+                description: Overall status of the NodeWright.
               nodeStatus:
                 type: object
                 description: Status of each selected node.
@@ -398,63 +398,63 @@ spec:
                   type: string
               nodeState:
                 type: object
-                description: Each node's entries, by package|version.
+                description: State of each package on each node, keyed by package|version.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
               conditions:
                 type: array
-                description: Conditions by type.
+                description: The NodeWright's conditions.
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     type:
                       type: string
-                      description: Type, unique in the list.
+                      description: Type of the condition. Unique in the list.
                     status:
                       type: string
                       description: True, False or Unknown.
                     reason:
                       type: string
-                      description: One word for programs.
+                      description: Machine-readable reason for the status.
                     message:
                       type: string
-                      description: A sentence for people.
+                      description: Human-readable details.
                     lastTransitionTime:
                       type: string
                       description: When the status last changed.
                     observedGeneration:
                       type: integer
-                      description: Generation of the spec it was computed for.
+                      description: Generation of the spec that the condition describes.
               nodeBootIds:
                 type: object
-                description: Boot ID each node's work was done under.
+                description: Boot ID that each node had when its packages ran.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: string
               nodePriority:
                 type: object
-                description: When each node was picked.
+                description: When each node was selected for a batch.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: string
               nodeOrder:
                 type: object
-                description: SKYHOOK_NODE_ORDER of each picked node.
+                description: SKYHOOK_NODE_ORDER of each node that was selected for a batch.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: integer
               nodeOrderOffset:
                 type: integer
-                description: The next number to give.
+                description: The next SKYHOOK_NODE_ORDER to assign.
               rollout:
                 type: integer
-                description: Rises whenever batch state returns to its start.
+                description: A counter that increases whenever the batch state is reset.
               configUpdates:
                 type: object
-                description: Changed configMap keys of each package that are not settled yet.
+                description: For each package, the changed configMap keys whose rollout is pending.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: array
@@ -462,7 +462,7 @@ spec:
                     type: string
               compartmentStatuses:
                 type: object
-                description: Each compartment of the rollout.
+                description: Status of each compartment.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: object
@@ -470,33 +470,33 @@ spec:
                   properties:
                     matched:
                       type: integer
-                      description: Nodes of the compartment.
+                      description: Number of nodes in the compartment.
                     ceiling:
                       type: integer
-                      description: Nodes its budget allows at once.
+                      description: Number of nodes that the budget allows at a time.
                     inProgress:
                       type: integer
-                      description: Nodes being worked on.
+                      description: Number of nodes in progress.
                     completed:
                       type: integer
-                      description: Complete nodes.
+                      description: Number of complete nodes.
                     progressPercent:
                       type: integer
-                      description: Complete and erroring nodes, in percent of all.
+                      description: Percentage of the nodes that are complete or erroring.
                     batchState:
                       type: object
-                      description: Where the rollout is.
+                      description: Progress of the compartment's batches.
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         currentBatch:
                           type: integer
-                          description: Number of the batch, from 1.
+                          description: Number of the current batch, starting at 1.
                         evaluated:
                           type: boolean
                           description: Whether the current batch has been evaluated.
                         consecutiveFailures:
                           type: integer
-                          description: Failed batches in a row.
+                          description: Number of consecutive failed batches.
                         completedNodes:
                           type: integer
                           description: Nodes that succeeded since the batch state was last reset.
@@ -505,19 +505,19 @@ spec:
                           description: Nodes that failed since the batch state was last reset.
                         shouldStop:
                           type: boolean
-                          description: No new batch is picked until the batch state is reset.
+                          description: If true, no new batch starts until the batch state is reset.
                         lastBatchSize:
                           type: integer
-                          description: Size the strategy gave the last batch.
+                          description: Size of the last batch, as set by the strategy.
                         lastBatchFailed:
                           type: boolean
                           description: Whether the last batch failed.
               nodesInProgress:
                 type: integer
-                description: Nodes being worked on.
+                description: Number of nodes in progress.
               completeNodes:
                 type: string
-                description: Complete of all selected nodes, as 3/5.
+                description: Complete nodes out of all selected nodes, such as 3/5.
               packageList:
                 type: string
                 description: Packages as name:version, separated by commas.

@@ -4,8 +4,8 @@ kind: NodeWright
 metadata:
   name: complete
   annotations:
-    nodewright.nvidia.com/pause: "false" # "true" stops this and everything after it
-    nodewright.nvidia.com/disable: "false" # "true" skips this one and keeps going
+    nodewright.nvidia.com/pause: "false" # "true" pauses this NodeWright, and later ones wait for it
+    nodewright.nvidia.com/disable: "false" # "true" skips this NodeWright, and later ones continue
 spec:
   # --- targeting: which nodes ---
   nodeSelectors:
@@ -15,7 +15,7 @@ spec:
       - key: node-role.kubernetes.io/control-plane
         operator: DoesNotExist
 
-  # --- rollout shape: how many at once ---
+  # --- rollout shape: how many nodes at a time ---
   interruptionBudget:
     percent: 10 # or count: 5, never both, and never with deploymentPolicy
   # deploymentPolicy: gpu-rollout # mutually exclusive with interruptionBudget
@@ -47,7 +47,7 @@ spec:
   runtimeRequired: true
   autoTaintNewNodes: true
 
-  # --- the work ---
+  # --- packages ---
   packages:
     tuning: # the key is the package's name
       version: 1.2.3

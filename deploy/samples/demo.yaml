@@ -1,4 +1,5 @@
-# Two packages on every node that is no control-plane node, five nodes at a time; `drivers` waits for `tuning` on its node.
+# Runs two packages on every node outside the control plane, five nodes at a time.
+# On each node, `drivers` waits for `tuning`.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:

@@ -1,4 +1,4 @@
-# A rollout by compartments: production nodes one by one, test nodes in growing batches, all others ten percent at a time.
+# Rolls out to production nodes one at a time, to test nodes in growing batches, and to all others 10% at a time.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: DeploymentPolicy
 metadata:
@@ -19,8 +19,8 @@ spec:
         fixed: # or linear (with delta), or exponential (with growthFactor)
           initialBatch: 1
           batchThreshold: 100 # percent of a batch that must succeed
-          failureThreshold: 1 # failed batches in a row that stop the compartment
-          safetyLimit: 100 # percent of progress from which it never stops
+          failureThreshold: 1 # stop the compartment after this many consecutive failed batches
+          safetyLimit: 100 # failures no longer stop the compartment once progress reaches this percentage
     - name: test
       selector:
         matchLabels:

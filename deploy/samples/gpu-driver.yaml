@@ -57,7 +57,7 @@ spec:
               app: nvidia-device-plugin-daemonset
     timeout: 15m
     stableFor: 2m
-    # Some faults only show under load. The next batch waits for the soak.
+    # Some problems appear only under load. The next batch waits for the soak.
     soak: 30m
     # The first failure halts the rollout.
     maxFailed: 0

@@ -1,4 +1,4 @@
-# A package that reboots each GPU node. With maintenance-policy.yaml, it takes two racks at a time.
+# A package that reboots each GPU node. With maintenance-policy.yaml, it reboots two racks at a time.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:

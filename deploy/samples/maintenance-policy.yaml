@@ -1,6 +1,8 @@
-# Reboots on weekend nights only, two racks at a time. It binds every NodeWright on the selected nodes. Try it:
+# Reboots on weekend nights only, two racks at a time. It applies to every NodeWright on the selected nodes.
+# Try it:
 #   nodewright simulate deploy/samples/kernel.yaml deploy/samples/maintenance-policy.yaml \
-#     --nodes 32 --domains nvidia.com/gpu.clique=16 --start 2027-03-06T15:00:00Z --duration apply=35m-45m --report rollout.html
+#     --nodes 32 --domains nvidia.com/gpu.clique=16 --start 2027-03-06T15:00:00Z \
+#     --duration apply=35m-45m --report rollout.html
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: MaintenancePolicy
 metadata:

@@ -1,4 +1,4 @@
-"""When a MaintenancePolicy is open: a pure function of its spec and the time (WIN-1, WIN-7).
+"""Computes when a MaintenancePolicy allows work, from its spec and the time (WIN-1, WIN-7).
 
 Times are seconds since the epoch. A span includes its start and excludes its end.
 """
@@ -20,9 +20,9 @@ from nodewright.api.maintenance_policy import Day, Freeze, MaintenancePolicySpec
 DAY: Final = 86400
 WEEK: Final = 7 * DAY
 HORIZON: Final = 366 * DAY
-"""How far ahead an opening is looked for (WIN-8)."""
+"""How far ahead to search for the next open period (WIN-8)."""
 _END_OF_TIME: Final = datetime(9990, 1, 1, tzinfo=UTC).timestamp()
-"""A freeze that ends later has no end: dates after the year 9999 cannot be computed."""
+"""A freeze that ends after this time counts as endless, because `datetime` stops at the year 9999."""
 
 
 class Span(NamedTuple):
@@ -33,7 +33,7 @@ class Span(NamedTuple):
 
 
 class FreezeSpan(NamedTuple):
-    """A freeze; `end` is infinite if it holds until it is removed."""
+    """A freeze; `end` is infinite if it lasts until it is removed."""
 
     name: str
     start: float
@@ -67,7 +67,7 @@ class Calendar:
         return not self.windows and not self.freezes
 
     def without_windows(self) -> "Calendar":
-        """Return the calendar of work that is not disruptive, which only freezes hold (WIN-2)."""
+        """Return the calendar for non-disruptive work, which only freezes can block (WIN-2)."""
         return Calendar(freezes=self.freezes)
 
     def is_open(self, now: float) -> bool:
@@ -79,7 +79,7 @@ class Calendar:
         return self.freeze(now) is None and self.next_window(now) == now
 
     def freeze(self, now: float) -> FreezeSpan | None:
-        """Return the freeze that holds now; of several, the one that ends last."""
+        """Return the active freeze. If several are active, return the one that ends last."""
         holding = (each for each in self.freezes if each.start <= now < each.end)
         return max(holding, key=attrgetter("end"), default=None)
 
@@ -115,7 +115,7 @@ class Calendar:
 
 
 def next_common_window(calendars: Collection[Calendar], now: float) -> float | None:
-    """Return the first time from `now` on at which all windows admit, or None if that is beyond the horizon."""
+    """Return the first time from `now` on at which every calendar has a usable window, or None beyond `HORIZON`."""
     moment = now
     while moment <= now + HORIZON:
         latest = max((each.next_window(moment) for each in calendars), default=moment)
@@ -126,7 +126,7 @@ def next_common_window(calendars: Collection[Calendar], now: float) -> float | N
 
 
 def next_opening(calendars: Collection[Calendar], now: float) -> float | None:
-    """Return the first time from `now` on at which all calendars admit, or None if there is no such time."""
+    """Return the first time from `now` on at which all calendars let a node start, or None if there is none."""
     moment = next_common_window(calendars, now)
     while moment is not None:
         ends = [freeze.end for each in calendars if (freeze := each.freeze(moment)) is not None]
@@ -150,14 +150,14 @@ def closed_spans(calendars: Collection[Calendar], start: float, end: float) -> l
 
 
 def longest_window(windows: Iterable[Window]) -> float:
-    """Return the length of the longest valid window, at most a week. Windows that touch are one."""
+    """Return the length of the longest valid window, at most a week. Adjacent windows count as one."""
     starts = [(each.weekday * DAY + each.minute * 60, each.length) for each in _weekly(windows)]
     spans = merged(Span(week + start, week + start + length) for week in (0, WEEK) for start, length in starts)
     return min(max((each.end - each.start for each in spans), default=0), WEEK)
 
 
 def read_freezes(freezes: Iterable[Freeze]) -> tuple[FreezeSpan, ...]:
-    """Read the freezes that have a valid start. One whose end is invalid has none."""
+    """Parse the freezes that have a valid start. A freeze with an invalid end never ends."""
     found = []
     for each in freezes:
         start, end = parse_instant(each.from_), parse_instant(each.until or "")
@@ -188,7 +188,7 @@ def _weekly(windows: Iterable[Window]) -> tuple[_Weekly, ...]:
 
 @lru_cache(maxsize=256)
 def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
-    """The merged windows from before that week to beyond the horizon. One that lasts throughout has no end."""
+    """Return the merged windows from before `week` until after `HORIZON`. A window that covers it all never ends."""
     first, days = datetime.fromtimestamp(week * WEEK, UTC).date() - timedelta(days=9), 400
     spans = []
     for window in windows:
@@ -202,7 +202,10 @@ def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
 
 
 def _instant(day: date, minute: int, zone: ZoneInfo) -> float:
-    """A local time as an instant: the first if it occurs twice, the end of the gap if it is skipped."""
+    """Convert a local time to a Unix time.
+
+    If a clock change repeats the time, use its first occurrence. If it skips the time, use the end of the gap.
+    """
     local = datetime(day.year, day.month, day.day, minute // 60, minute % 60, tzinfo=zone)
     first, second = int(local.timestamp()), int(local.replace(fold=1).timestamp())
     if first <= second:

@@ -46,19 +46,21 @@ _STATUS_MAPS: Final = (
 
 def nodewright_crd() -> dict[str, Any]:
     """The CRD of NodeWright."""
-    status = _described("What the operator has seen and done; editing it changes nothing.", NodeWrightStatus, False)
+    status = _described("The status that the operator reports. Editing it has no effect.", NodeWrightStatus, False)
     for name in _STATUS_MAPS:
         # One leaf in managedFields instead of one for each of 5,000 nodes (CON-6).
         status["properties"][name]["x-kubernetes-map-type"] = "atomic"
     # No generation has been observed yet. Without this, kstatus (Flux) treats an object without conditions as ready
     # (ROL-24).
     status["default"] = {"observedGeneration": -1}
-    spec = _described("What is to be done, where, and in which order.", NodeWrightSpec, True) | {"default": {}}
+    spec = _described("The packages, the nodes to run them on, and the rollout settings.", NodeWrightSpec, True) | {
+        "default": {}
+    }
     return _crd(
         kind=keys.NODEWRIGHT_KIND,
         plural=keys.NODEWRIGHT_PLURAL,
         short=keys.NODEWRIGHT_SHORT,
-        description="Work to be done on nodes: which nodes, what to run there, how fast to roll it out.",
+        description="A NodeWright rolls out packages to the nodes that it selects.",
         properties={"spec": spec, "status": status},
         name={**_NAME, "x-kubernetes-validations": [_SHORT_NAME]},
         columns=[
@@ -79,10 +81,10 @@ def deployment_policy_crd() -> dict[str, Any]:
         kind=keys.DEPLOYMENT_POLICY_KIND,
         plural=keys.DEPLOYMENT_POLICY_PLURAL,
         short=keys.DEPLOYMENT_POLICY_SHORT,
-        description="How a rollout proceeds: kinds of nodes, each with its own budget and strategy.",
+        description="A DeploymentPolicy divides a rollout into compartments, each with its own budget and strategy.",
         properties={
-            "spec": _described("How many nodes of each kind at once.", DeploymentPolicySpec, True),
-            "status": {"type": "object", "description": "Empty: a policy has no state of its own."},
+            "spec": _described("The compartments, with their budgets and strategies.", DeploymentPolicySpec, True),
+            "status": {"type": "object", "description": "Always empty. A DeploymentPolicy has no state."},
         },
         name=_NAME,
         columns=[_column("Age", ".metadata.creationTimestamp", type_="date")],
@@ -91,16 +93,16 @@ def deployment_policy_crd() -> dict[str, Any]:
 
 def maintenance_policy_crd() -> dict[str, Any]:
     """The CRD of MaintenancePolicy."""
-    spec = _described("Limits that bind every NodeWright on the selected nodes.", MaintenancePolicySpec, True)
+    spec = _described("Limits that apply to every NodeWright on the selected nodes.", MaintenancePolicySpec, True)
     return _crd(
         kind=keys.MAINTENANCE_POLICY_KIND,
         plural=keys.MAINTENANCE_POLICY_PLURAL,
         short=keys.MAINTENANCE_POLICY_SHORT,
-        description="How many nodes the fleet can spare for disruptive work, and when.",
+        description="A MaintenancePolicy limits how many nodes may be disrupted, and when.",
         properties={
             "spec": spec | {"default": {}},
             "status": _described(
-                "What the operator reports; editing it has no effect.", MaintenancePolicyStatus, False
+                "The status that the operator reports. Editing it has no effect.", MaintenancePolicyStatus, False
             ),
         },
         name=_NAME,
@@ -117,7 +119,7 @@ def maintenance_policy_crd() -> dict[str, Any]:
 
 
 def all_crds() -> tuple[dict[str, Any], ...]:
-    """The CRDs that an installation has."""
+    """Return the CRDs that are installed by default."""
     return nodewright_crd(), deployment_policy_crd(), maintenance_policy_crd()
 
 
@@ -144,7 +146,7 @@ def _legacy(crd: dict[str, Any], *, kind: str, plural: str) -> dict[str, Any]:
     (version,) = crd["spec"]["versions"]
     root = dict(version["schema"]["openAPIV3Schema"])
     root["description"] = (
-        f"Read-only, for the time of a migration: mirrored to the {crd['spec']['names']['kind']} of its name."
+        f"Read-only during the migration. It is mirrored to the {crd['spec']['names']['kind']} with the same name."
     )
     properties = root["properties"]
     root["properties"] = {**properties, **{name: _lenient(properties[name]) for name in ("spec", "status")}}
@@ -202,7 +204,7 @@ def as_yaml(crd: dict[str, Any]) -> str:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Write the CRDs. With `--check`, only report the files that differ, and return 1 if there are any."""
     parser = argparse.ArgumentParser(prog="python -m nodewright.api.crd", description="Write or check the CRD files.")
-    parser.add_argument("--check", action="store_true", help="only compare")
+    parser.add_argument("--check", action="store_true", help="report outdated files without writing them")
     parser.add_argument("--directory", type=Path, default=DIRECTORY)
     options = parser.parse_args(arguments)
     different = 0
@@ -214,7 +216,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             continue
         different += 1
         if options.check:
-            sys.stderr.write(f"{path.name} is not what the models say; run python -m nodewright.api.crd\n")
+            sys.stderr.write(f"{path.name} is out of date; run python -m nodewright.api.crd\n")
         else:
             path.parent.mkdir(exist_ok=True)
             path.write_text(text, encoding="utf-8")
@@ -222,7 +224,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 class _Plain(yaml.SafeDumper):
-    """Writes a shared piece of schema out each time instead of as an alias."""
+    """A YAML dumper that repeats shared schemas instead of using aliases."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
@@ -242,7 +244,7 @@ def _crd(
         "type": "object",
         "description": description,
         "properties": {
-            "apiVersion": {"type": "string", "description": "Version of this representation."},
+            "apiVersion": {"type": "string", "description": "API version of the object."},
             "kind": {"type": "string", "description": "Kind of the object."},
             "metadata": _metadata(name),
             **properties,

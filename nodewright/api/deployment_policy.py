@@ -31,29 +31,29 @@ class Budget(Model):
     percent: int | None = Field(
         default=None,
         json_schema_extra={"minimum": 1, "maximum": 100},
-        description="Share of the compartment's nodes, rounded down, at least one.",
+        description="Percentage of the compartment's nodes. It is rounded down, but allows at least one node.",
     )
     count: int | None = Field(default=None, json_schema_extra={"minimum": 1}, description="Number of nodes.")
 
 
 class FixedStrategy(Model):
-    """Batches of one size. It also defines the fields that all strategies share."""
+    """Batches of a constant size. It also defines the fields that all strategies share."""
 
     initial_batch: int = Field(default=1, json_schema_extra={"minimum": 1}, description="Size of the first batch.")
     batch_threshold: int = Field(
         default=100,
         json_schema_extra={"minimum": 1, "maximum": 100},
-        description="Percent of a batch that must succeed for it to pass.",
+        description="Percentage of a batch's nodes that must succeed for the batch to succeed.",
     )
     failure_threshold: int | None = Field(
         default=None,
         json_schema_extra={"minimum": 1},
-        description="Failed batches in a row that stop the compartment; unset means none does.",
+        description="Number of consecutive failed batches that stops the compartment. If unset, it never stops.",
     )
     safety_limit: int = Field(
         default=50,
         json_schema_extra={"minimum": 1, "maximum": 100},
-        description="Percent of progress from which failures neither stop the compartment nor shrink batches.",
+        description="Once progress reaches this percentage, failures no longer stop the compartment or shrink batches.",
     )
 
 
@@ -63,7 +63,7 @@ class LinearStrategy(FixedStrategy):
     delta: int = Field(
         default=1,
         json_schema_extra={"minimum": 1},
-        description="Nodes added after a passed batch, taken off after a failed one.",
+        description="The batch size grows by this number after a successful batch, and shrinks by it after a failure.",
     )
 
 
@@ -73,7 +73,7 @@ class ExponentialStrategy(FixedStrategy):
     growth_factor: int = Field(
         default=2,
         json_schema_extra={"minimum": 2},
-        description="Factor after a passed batch, divisor after a failed one.",
+        description="The batch size is multiplied by this after a successful batch, and divided by it after a failure.",
     )
 
 
@@ -84,7 +84,7 @@ class Strategy(Model):
         json_schema_extra={"oneOf": [{"required": ["fixed"]}, {"required": ["linear"]}, {"required": ["exponential"]}]}
     )
 
-    fixed: FixedStrategy | None = Field(default=None, description="Batches of one size.")
+    fixed: FixedStrategy | None = Field(default=None, description="Batches of a constant size.")
     linear: LinearStrategy | None = Field(default=None, description="Batches that grow by a number of nodes.")
     exponential: ExponentialStrategy | None = Field(default=None, description="Batches that grow by a factor.")
 
@@ -107,36 +107,38 @@ class PolicyDefault(Model):
 
     budget: Budget = Field(
         default_factory=Budget,
-        description="How many of these nodes may be worked on at once.",
+        description="How many of these nodes may be in progress at a time.",
         json_schema_extra={"required": True},
     )
     strategy: Strategy | None = Field(
-        default=None, description="How batch sizes develop; unset means batches of the budget's size."
+        default=None, description="How the batch size changes. If unset, the budget is the batch size."
     )
 
 
 class Compartment(PolicyDefault):
-    """Nodes of one kind, with a budget and strategy of their own."""
+    """A group of nodes with its own budget and strategy."""
 
     name: str = Field(
-        default="", description="Name, unique in the policy.", json_schema_extra={"required": True, "minLength": 1}
+        default="",
+        description="Name of the compartment. Must be unique in the policy.",
+        json_schema_extra={"required": True, "minLength": 1},
     )
-    selector: LabelSelector = Field(default_factory=LabelSelector, description="Nodes of the compartment.")
+    selector: LabelSelector = Field(default_factory=LabelSelector, description="Selects the compartment's nodes.")
 
 
 class DeploymentPolicySpec(Model):
-    """How a rollout proceeds, compartment by compartment."""
+    """The compartments of a rollout, with their budgets and strategies."""
 
     default: PolicyDefault | None = Field(
         default=None,
-        description="For nodes that no compartment's selector matches; unset admits all of them at once.",
+        description="Budget and strategy for nodes that no compartment selects. If unset, they all start together.",
     )
     compartments: tuple[Compartment, ...] = Field(
-        default=(), description="Kinds of nodes; a node belongs to the safest that selects it."
+        default=(), description="Groups of nodes. A node that matches several compartments belongs to the safest one."
     )
     reset_batch_state_on_completion: bool = Field(
         default=True,
-        description="Start with the first batch again when a rollout has completed or the packages change.",
+        description="Restart from the first batch when a rollout completes or the packages change.",
     )
 
 

@@ -16,7 +16,7 @@ _UNITS: Final = {
     "ns": 1,
     "us": 1_000,
     "\u00b5s": 1_000,  # micro sign
-    "\u03bcs": 1_000,  # Greek letter mu, which Go takes too
+    "\u03bcs": 1_000,  # Greek letter mu, which Go also accepts
     "ms": 1_000_000,
     "s": SECOND,
     "m": 60 * SECOND,
@@ -56,7 +56,7 @@ def parse_duration(text: str) -> int:
     if not rest or position < len(rest):
         raise DurationError(f"{text!r} is not a duration; write it like 30s, 10m or 1h30m")
     if total > _LONGEST:
-        raise DurationError(f"{text!r} is longer than the longest duration, about 292 years; write a shorter one")
+        raise DurationError(f"{text!r} exceeds the maximum duration of about 292 years; use a shorter one")
     return sign * total
 
 

@@ -30,7 +30,7 @@ _FIELDS: Final = frozenset(
     }
 )
 _NO_FIELD: Final = (
-    "is not a field that an environment variable can take; take metadata.name, metadata.labels['KEY'], spec.nodeName …"
+    "is not a supported pod field; use one such as metadata.name, metadata.labels['KEY'] or spec.nodeName"
 )
 _MAP_FIELD: Final = re.compile(r"metadata\.(labels|annotations)\['([^']+)'\]")
 _RESOURCE: Final = re.compile(r"(?:limits|requests)\.(?:cpu|memory|ephemeral-storage|hugepages-[a-zA-Z0-9]+)")
@@ -50,7 +50,7 @@ def environment_faults(entries: Sequence[Mapping[str, Any]], path: str) -> Itera
         elif _NAME.fullmatch(name) is None:
             yield Fault(child(where, "name"), name, "must be printable ASCII without `=`")
         if not isinstance(variable.get("value", ""), str):
-            yield Fault(child(where, "value"), variable["value"], "must be a string; put it into quotes")
+            yield Fault(child(where, "value"), variable["value"], "must be a string; put it in quotes")
         if variable.get("valueFrom") is not None:
             yield from _source_faults(variable, child(where, "valueFrom"))
 
@@ -58,13 +58,15 @@ def environment_faults(entries: Sequence[Mapping[str, Any]], path: str) -> Itera
 def _source_faults(variable: Mapping[str, Any], path: str) -> Iterator[Fault]:
     sources = variable["valueFrom"]
     if variable.get("value"):
-        yield Fault(path, sources, "excludes value; keep one of the two")
+        yield Fault(path, sources, "cannot be used with value; set only one")
     if not isinstance(sources, Mapping):
         yield Fault(path, sources, "must be an object")
         return
     if sources.get("fileKeyRef") is not None:
         yield Fault(
-            child(path, "fileKeyRef"), sources["fileKeyRef"], "names a volume, and package pods have none to give"
+            child(path, "fileKeyRef"),
+            sources["fileKeyRef"],
+            "is not supported: a package cannot add volumes to its pods",
         )
         return
     chosen = [source for source in _SOURCES if sources.get(source) is not None]
@@ -84,14 +86,14 @@ def _source_faults(variable: Mapping[str, Any], path: str) -> Iterator[Fault]:
 
 def _field_faults(reference: Mapping[str, Any], path: str) -> Iterator[Fault]:
     if reference.get("apiVersion") not in (None, "", "v1"):
-        yield Fault(child(path, "apiVersion"), reference["apiVersion"], "must be v1, the only version of a pod")
+        yield Fault(child(path, "apiVersion"), reference["apiVersion"], "must be v1")
     field = str(reference.get("fieldPath", ""))
     if field not in _FIELDS and not _is_map_field(field):
         yield Fault(child(path, "fieldPath"), field or None, _NO_FIELD)
 
 
 def _is_map_field(field: str) -> bool:
-    """Whether it is one label or annotation; the prefix of an annotation's key may have upper-case letters."""
+    """Whether the field selects one label or annotation. An annotation key's prefix may have upper-case letters."""
     subscript = _MAP_FIELD.fullmatch(field)
     if subscript is None:
         return False
@@ -104,7 +106,7 @@ def _resource_faults(reference: Mapping[str, Any], path: str) -> Iterator[Fault]
         yield Fault(child(path, "resource"), resource or None, "must be a resource like limits.cpu or requests.memory")
     divisor, of_cpu = reference.get("divisor"), resource.endswith(".cpu")
     if divisor is not None and not _is_divisor(divisor, of_cpu=of_cpu):
-        taken = "1 or 1m" if of_cpu else "1 or one unit, such as 1M or 1Mi"
+        taken = "1 or 1m" if of_cpu else "1 or a single unit, such as 1M or 1Mi"
         yield Fault(child(path, "divisor"), divisor, f"must be {taken}")
 
 
@@ -125,7 +127,7 @@ def _key_reference_faults(reference: Mapping[str, Any], path: str) -> Iterator[F
     if not name:
         yield Fault(child(path, "name"), None, "is required")
     elif not is_dns_subdomain(str(name)):
-        yield Fault(child(path, "name"), name, "is no name that a Secret or ConfigMap can have")
+        yield Fault(child(path, "name"), name, "is not a valid Secret or ConfigMap name")
     key = str(reference.get("key", ""))
     if _REFERENCE_KEY.fullmatch(key) is None or key == "." or key.startswith(".."):
-        yield Fault(child(path, "key"), key or None, "must be a key of a Secret or ConfigMap")
+        yield Fault(child(path, "key"), key or None, "must be a valid Secret or ConfigMap key")

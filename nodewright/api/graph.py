@@ -20,7 +20,7 @@ def dependency_faults(packages: Mapping[str, Package]) -> Iterator[Fault]:
             if wanted not in packages:
                 yield Fault(where, version, f"depends on {wanted}, which is not a package of this NodeWright")
             elif version and packages[wanted].version and version != packages[wanted].version:
-                yield Fault(where, version, f"is not the version of {wanted} in this spec, {packages[wanted].version}")
+                yield Fault(where, version, f"does not match the version of {wanted} ({packages[wanted].version})")
     for cycle in find_cycles(packages):
         path = f"{entry('spec.packages', cycle[0])}.dependsOn"
         yield Fault(path, None, f"is a cycle: {' -> '.join((*cycle, cycle[0]))}")

@@ -19,7 +19,7 @@ class ConditionCheck(Model):
     type: str = Field(default="", description="Type of the Node condition.", json_schema_extra={"required": True})
     status: str = Field(
         default="",
-        description='The status it must have: "True", "False" or "Unknown", in quotes.',
+        description='Required status: "True", "False" or "Unknown", in quotes.',
         json_schema_extra={"required": True},
     )
 
@@ -29,12 +29,13 @@ class PodCheck(Model):
 
     namespace: str = Field(default="", description="Namespace of the pods.", json_schema_extra={"required": True})
     selector: LabelSelector = Field(
-        default_factory=LabelSelector, description="Labels of the pods; empty selects every pod of the namespace."
+        default_factory=LabelSelector,
+        description="Selects the pods. An empty selector selects every pod in the namespace.",
     )
 
     @cached_property
     def query(self) -> tuple[str, str]:
-        """The namespace, and the selector as the API server takes it."""
+        """The namespace, and the selector as a `labelSelector` query parameter."""
         return self.namespace, self.selector.query()
 
 
@@ -42,46 +43,58 @@ class Check(Model):
     """One health check. It has exactly one of `condition`, `allocatable`, `pod` and `hook`."""
 
     name: str = Field(default="", description="Name of the check in messages.", json_schema_extra={"required": True})
-    condition: ConditionCheck | None = Field(default=None, description="The Node has this condition with this status.")
+    condition: ConditionCheck | None = Field(
+        default=None, description="Passes if the Node has this condition with this status."
+    )
     allocatable: str | None = Field(
         default=None,
-        description="A resource of which the node has at least as much as before the change; a new node more than 0.",
+        description="Name of a resource. Passes if the node's allocatable amount is at least what it was before the "
+        "change. On a new node, the amount must be above 0.",
     )
-    pod: PodCheck | None = Field(default=None, description="At least one such pod is on the node, and all are Ready.")
-    hook: str | None = Field(default=None, description="Name of a Health hook that must allow.")
+    pod: PodCheck | None = Field(
+        default=None, description="Passes if the node has at least one matching pod, and all matching pods are Ready."
+    )
+    hook: str | None = Field(default=None, description="Name of a Health hook. Passes if the hook allows the node.")
 
 
 class Health(Model):
-    """How a node proves that it is healthy after its packages, and when the rollout stops."""
+    """The checks that a node must pass after its packages, and when the rollout halts."""
 
-    checks: tuple[Check, ...] = Field(default=(), description="What must hold on a node, besides Ready=True.")
-    timeout: Duration | None = Field(default=None, description="Time for the checks to pass; 15m if unset.")
+    checks: tuple[Check, ...] = Field(
+        default=(), description="Checks that each node must pass, in addition to Ready=True."
+    )
+    timeout: Duration | None = Field(
+        default=None, description="How long to wait for the checks to pass. Defaults to 15m."
+    )
     stable_for: Duration | None = Field(
-        default=None, description="How long the checks must pass before the uncordon; 1m if unset."
+        default=None, description="How long the checks must keep passing before the node is uncordoned. Defaults to 1m."
     )
     soak: Duration | None = Field(
-        default=None, description="Time under workloads before the node counts as succeeded; none if unset."
+        default=None,
+        description="How long a node must stay healthy under workloads to count as succeeded. No soak if unset.",
     )
     max_failed: int = Field(
         default=0,
         json_schema_extra={"minimum": 0},
-        description="Failed nodes that are tolerated; one more halts the rollout.",
+        description="Number of nodes that may fail. The rollout halts when more fail.",
     )
-    approve_after: tuple[int, ...] = Field(default=(), description="Batches after which a person must approve.")
+    approve_after: tuple[int, ...] = Field(
+        default=(), description="Numbers of the batches after which the rollout waits for approval."
+    )
 
     @cached_property
     def timeout_seconds(self) -> float:
-        """Seconds that the checks have to pass."""
+        """`timeout` in seconds."""
         return _seconds(self.timeout, DEFAULT_TIMEOUT)
 
     @cached_property
     def stable_seconds(self) -> float:
-        """Seconds for which a result must last."""
+        """`stableFor` in seconds."""
         return _seconds(self.stable_for, DEFAULT_STABLE_FOR)
 
     @cached_property
     def soak_seconds(self) -> float:
-        """Seconds of the soak; 0 for none."""
+        """`soak` in seconds, or 0 if there is no soak."""
         return _seconds(self.soak, "0")
 
 

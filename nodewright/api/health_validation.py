@@ -22,7 +22,7 @@ def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
         if not check.name:
             yield Fault(child(path, "name"), None, "is required")
         elif check.name in names:
-            yield Fault(child(path, "name"), check.name, "is the name of another check too; give each its own")
+            yield Fault(child(path, "name"), check.name, "is already used by another check; use a unique name")
         names.add(check.name)
         yield from _check_faults(check, path, hooks)
     if health.stable_seconds >= health.timeout_seconds:
@@ -31,11 +31,11 @@ def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
         yield Fault(child(_PATH, "stableFor"), health.stable_for or DEFAULT_STABLE_FOR, message)
     for index, batch in enumerate(health.approve_after):
         if batch < 1:
-            yield Fault(child(_PATH, "approveAfter", index), batch, "is not a batch number; batches count from 1")
+            yield Fault(child(_PATH, "approveAfter", index), batch, "is not a batch number; the first batch is 1")
 
 
 def health_warnings(spec: NodeWrightSpec) -> Iterator[Fault]:
-    """Warn of fields that protect no node because all nodes start together."""
+    """Warn about `soak` and `approveAfter` if they have no effect because all nodes start together."""
     health, budget = spec.health, spec.interruption_budget
     if health is None or spec.deployment_policy or (budget is not None and budget.is_set):
         return
@@ -60,7 +60,7 @@ def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[F
         yield Fault(child(path, "allocatable"), None, "is empty; name a resource, such as nvidia.com/gpu")
     if (pod := check.pod) is not None:
         if _NAMESPACE.fullmatch(pod.namespace) is None:
-            yield Fault(child(path, "pod", "namespace"), pod.namespace or None, "must be the name of a namespace")
+            yield Fault(child(path, "pod", "namespace"), pod.namespace or None, "must be a valid namespace name")
         yield from selector_faults(pod.selector, child(path, "pod", "selector"))
     if check.hook is not None and check.hook not in hooks:
         yield Fault(child(path, "hook"), check.hook, "is not a Health hook; add it to spec.hooks with when: Health")

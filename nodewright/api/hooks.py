@@ -1,4 +1,4 @@
-"""`spec.hooks`: calls to endpoints that the operator's settings name, and their admission rules (HOK-8)."""
+"""`spec.hooks`: calls to the endpoints configured in the operator, and their admission rules (HOK-8)."""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -29,20 +29,23 @@ _REQUIRED_NAME: Final[dict[str, bool | int]] = {"required": True, "minLength": 1
 
 
 class Hook(Model):
-    """An HTTP endpoint or a Prometheus query that can hold a rollout, or an endpoint that is notified of it."""
+    """An HTTP endpoint or a Prometheus query that can block a rollout, or an endpoint that receives notifications."""
 
-    name: str = Field(default="", description="Unique among the hooks.", json_schema_extra={**_REQUIRED_NAME})
-    when: When | None = Field(default=None, description="When it is called.", json_schema_extra={"required": True})
+    name: str = Field(default="", description="Name of the hook. Must be unique.", json_schema_extra={**_REQUIRED_NAME})
+    when: When | None = Field(
+        default=None, description="When the hook is called.", json_schema_extra={"required": True}
+    )
     endpoint: str = Field(
         default="",
         description="Name of an endpoint in the operator's HOOK_ENDPOINTS_FILE; not a URL.",
         json_schema_extra={**_REQUIRED_NAME},
     )
     query: str | None = Field(
-        default=None, description="PromQL that allows when it returns no series. $node stands for the node's name."
+        default=None,
+        description="PromQL query. The hook allows the rollout if it returns no series. $node is the node's name.",
     )
-    timeout: Duration | None = Field(default=None, description="Limit of one call; 10s if unset.")
-    interval: Duration | None = Field(default=None, description="Time between calls; 30s if unset.")
+    timeout: Duration | None = Field(default=None, description="Timeout of one call. Defaults to 10s.")
+    interval: Duration | None = Field(default=None, description="Time between calls. Defaults to 30s.")
 
     @property
     def timeout_seconds(self) -> float:
@@ -51,7 +54,7 @@ class Hook(Model):
 
     @property
     def interval_seconds(self) -> float:
-        """Seconds from a reply to the next call."""
+        """Seconds between a response and the next call."""
         return _positive(self.interval) or DEFAULT_INTERVAL
 
 
@@ -64,7 +67,7 @@ def hook_faults(hooks: Sequence[Hook]) -> Iterator[Fault]:
             if not getattr(hook, field):
                 yield Fault(child(path, field), None, "is required")
         if hook.name and hook.name in names:
-            yield Fault(child(path, "name"), hook.name, "is the name of another hook too; give each its own")
+            yield Fault(child(path, "name"), hook.name, "is already used by another hook; use a unique name")
         names.add(hook.name)
         if "://" in hook.endpoint:  # the value is not repeated, since a URL may hold a credential
             yield Fault(child(path, "endpoint"), None, "is a URL; use the name of an endpoint in HOOK_ENDPOINTS_FILE")
@@ -78,12 +81,12 @@ def hook_warnings(hooks: Sequence[Hook], known: Collection[str]) -> Iterator[Fau
     """Yield a warning for each endpoint that is not `known`."""
     for index, hook in enumerate(hooks):
         if hook.endpoint and hook.endpoint not in known and "://" not in hook.endpoint:
-            message = "is not an endpoint that the operator knows; add it to hookEndpoints (HOOK_ENDPOINTS_FILE)"
+            message = "is not a configured endpoint; add it to hookEndpoints (HOOK_ENDPOINTS_FILE)"
             yield Fault(child("spec.hooks", index, "endpoint"), hook.endpoint, message)
 
 
 def not_called(hooks: Sequence[Hook]) -> str:
-    """The line with which `plan` and `simulate` list the hooks."""
+    """Return the note in which `plan` and `simulate` list the hooks that they do not call."""
     listed = ", ".join(f"{hook.name} ({hook.when}, endpoint {hook.endpoint})" for hook in hooks)
     return f"hooks are not called, and are assumed to allow: {listed}"
 

@@ -31,16 +31,16 @@ def image_faults(image: str, path: str) -> Iterator[Fault]:
         return
     told = False
     if image.split() != [image]:
-        yield Fault(path, image, "contains whitespace; take it out")
+        yield Fault(path, image, "contains whitespace; remove it")
         told = True
     if "://" in image:
         yield Fault(path, image, "contains a scheme; write the registry and the repository only")
         return
     if "@" in image:
-        yield Fault(path, image, "contains a digest; put it into containerSHA")
+        yield Fault(path, image, "contains a digest; move it to containerSHA")
         return
     if ":" in image.rpartition("/")[2]:
-        yield Fault(path, image, "contains a tag; the version is the tag")
+        yield Fault(path, image, "contains a tag; remove it, because version is used as the tag")
         return
     if not told and not is_repository(image):
         yield Fault(path, image, _why_not(image))
@@ -65,7 +65,7 @@ def is_repository(text: str) -> bool:
 def _why_not(image: str) -> str:
     lowered = image.lower()
     if lowered != image and is_repository(lowered):
-        return "has upper-case letters in its repository; registries take lower case only"
+        return "has upper-case letters in its repository; use lower case"
     if len(image) > MAX_REPOSITORY:
         return f"is longer than {MAX_REPOSITORY} characters"
     return "is not an image reference; write it like registry.example/team/package"

@@ -31,10 +31,10 @@ LEGACY_SKYHOOK_KIND: Final = "Skyhook"
 LEGACY_SKYHOOK_PLURAL: Final = "skyhooks"
 
 FINALIZER: Final = f"{PREFIX}nodewright"
-"""On every NodeWright that may have touched a node (CON-1)."""
+"""The finalizer of every NodeWright that may have changed a node (CON-1)."""
 
 MAX_CR_NAME: Final = 50
-"""Longest name of a NodeWright: `drainBlocked_<cr>` is then 63 characters, the limit of a key's name part (CON-9)."""
+"""The maximum length of a NodeWright's name, so that `drainBlocked_<cr>` fits in a key's 63 characters (CON-9)."""
 
 DEFAULT_COMPARTMENT: Final = "__default__"
 """Compartment of nodes that no compartment's selector matches (ROL-5, ROL-6)."""
@@ -104,12 +104,12 @@ def node_state_key(cr: str) -> str:
 
 
 def status_key(cr: str) -> str:
-    """Annotation, and label of the same key, with the node's Status (CON-7)."""
+    """Key of the annotation and the label that hold the node's status (CON-7)."""
     return STATUS_PREFIX + cr
 
 
 def version_key(cr: str) -> str:
-    """Annotation with the operator version that last wrote (CON-7)."""
+    """Annotation with the version of the operator that last wrote to the node (CON-7)."""
     return VERSION_PREFIX + cr
 
 
@@ -139,7 +139,7 @@ def health_key(cr: str) -> str:
 
 
 def hold_start_key(cr: str) -> str:
-    """Annotation with the RFC 3339 time since which protected pods defer the node (WRK-4)."""
+    """Annotation with the RFC 3339 time at which the node was first deferred for protected pods (WRK-4)."""
     return HOLD_START_PREFIX + cr
 
 

@@ -1,6 +1,6 @@
-"""The kind MaintenancePolicy: how many nodes the fleet can spare (BUD), and when (WIN).
+"""The kind MaintenancePolicy: how many nodes may be disrupted (BUD), and when (WIN).
 
-Parsing checks the shape only; `maintenance_validation` has the other rules.
+Parsing checks only the types; `maintenance_validation` has the other rules.
 """
 
 from enum import StrEnum
@@ -31,10 +31,12 @@ class MaxUnavailable(Model):
     percent: int | None = Field(
         default=None,
         json_schema_extra={"minimum": 1, "maximum": 100},
-        description="Share of the selected nodes, rounded down, at least one.",
+        description="Percentage of the selected nodes. It is rounded down, but allows at least one node.",
     )
     count: int | None = Field(
-        default=None, json_schema_extra={"minimum": 0}, description="Number of nodes; 0 admits no available node."
+        default=None,
+        json_schema_extra={"minimum": 0},
+        description="Number of nodes. With 0, no available node may be disrupted.",
     )
 
 
@@ -43,11 +45,11 @@ class Topology(Model):
 
     key: str = Field(
         default="",
-        description="Label key. Nodes with the same value are a domain; a node without it is a domain of its own.",
+        description="Label key. Nodes with the same value form a domain. A node without the label is its own domain.",
         json_schema_extra={"required": True, "minLength": 1},
     )
     max_domains: int = Field(
-        default=1, json_schema_extra={"minimum": 1}, description="Domains that may be worked on at the same time."
+        default=1, json_schema_extra={"minimum": 1}, description="How many domains may be in progress at a time."
     )
     together: bool = Field(default=False, description="Start all nodes of a domain in one batch.")
 
@@ -67,15 +69,15 @@ class Day(StrEnum):
 class Window(Model):
     """A weekly period in which disruptive work may start."""
 
-    days: tuple[Day, ...] = Field(default=(), description="Days on which the window opens; unset means every day.")
+    days: tuple[Day, ...] = Field(default=(), description="Days on which the window opens. Defaults to every day.")
     start: str = Field(
         default="",
-        description="Local time at which it opens, as HH:MM.",
+        description="Local time at which the window opens, as HH:MM.",
         json_schema_extra={"required": True, "pattern": TIME_OF_DAY_PATTERN},
     )
     duration: Duration = Field(
         default="",
-        description="Elapsed time for which it stays open, 1m to 168h.",
+        description="How long the window stays open, in elapsed time, from 1m to 168h.",
         json_schema_extra={"required": True},
     )
 
@@ -84,39 +86,44 @@ class Freeze(Model):
     """A period in which no work starts."""
 
     name: str = Field(
-        default="", description="Name that conditions show.", json_schema_extra={"required": True, "minLength": 1}
+        default="",
+        description="Name of the freeze, shown in conditions.",
+        json_schema_extra={"required": True, "minLength": 1},
     )
     from_: str = Field(
         default="",
         alias="from",
-        description="When it begins, in RFC 3339.",
+        description="When the freeze begins, in RFC 3339 format.",
         json_schema_extra={"required": True, "format": "date-time"},
     )
     until: str | None = Field(
         default=None,
-        description="When it ends, in RFC 3339; unset means when it is removed.",
+        description="When the freeze ends, in RFC 3339 format. If unset, it lasts until it is removed.",
         json_schema_extra={"format": "date-time"},
     )
 
 
 class MaintenancePolicySpec(Model):
-    """Limits on disruptive work that bind every NodeWright on the selected nodes."""
+    """Limits on disruptive work that apply to every NodeWright on the selected nodes."""
 
     node_selector: LabelSelector = Field(
-        default_factory=LabelSelector, description="Nodes that the policy protects; unset means all nodes."
+        default_factory=LabelSelector,
+        description="Selects the nodes that the policy applies to. Defaults to all nodes.",
     )
     max_unavailable: MaxUnavailable | None = Field(
-        default=None, description="Nodes that may be unavailable, for any reason; unset means no limit."
+        default=None, description="How many nodes may be unavailable, for any reason. No limit if unset."
     )
-    topology: Topology | None = Field(default=None, description="Limits work to some racks or zones at a time.")
+    topology: Topology | None = Field(
+        default=None, description="Limits how many domains, such as racks or zones, are in progress at a time."
+    )
     time_zone: str = Field(
         default="UTC", description="IANA time zone of the windows.", json_schema_extra={"default": "UTC"}
     )
     windows: tuple[Window, ...] = Field(
-        default=(), description="When disruptive work may start; unset means at any time."
+        default=(), description="When disruptive work may start. If unset, it may start at any time."
     )
     min_remaining: Duration | None = Field(
-        default=None, description="No node is admitted when less than this is left of the window."
+        default=None, description="No node starts if less than this time remains in the window."
     )
     freezes: tuple[Freeze, ...] = Field(default=(), description="Periods in which no work starts, disruptive or not.")
 
@@ -124,20 +131,22 @@ class MaintenancePolicySpec(Model):
 class MaintenancePolicyStatus(Model):
     """What the operator reports about a policy (BUD-14). It never reads this back."""
 
-    observed_generation: int = Field(default=0, description="Generation of the spec that the status is about.")
-    matched_nodes: int = Field(default=0, description="Nodes that the policy selects, without new nodes.")
-    unavailable_nodes: int = Field(default=0, description="Those that are claimed, unschedulable or not Ready.")
-    room: int | None = Field(
-        default=None, description="Further nodes that may become unavailable; absent without maxUnavailable."
+    observed_generation: int = Field(default=0, description="Generation of the spec that this status describes.")
+    matched_nodes: int = Field(default=0, description="Number of nodes that the policy selects, excluding new nodes.")
+    unavailable_nodes: int = Field(
+        default=0, description="Number of matched nodes that are claimed by a rollout, unschedulable or not Ready."
     )
-    open_domains: tuple[str, ...] = Field(default=(), description="Domains that have a claimed node.")
+    room: int | None = Field(
+        default=None, description="How many more nodes may become unavailable. Absent if maxUnavailable is unset."
+    )
+    open_domains: tuple[str, ...] = Field(default=(), description="Domains in which a rollout has claimed a node.")
     open: bool = Field(default=False, description="Whether windows and freezes allow work now.")
     next_change: str | None = Field(
-        default=None, description="When `open` changes next, in RFC 3339; absent if it does not."
+        default=None, description="When `open` changes next, in RFC 3339 format. Absent if no change is scheduled."
     )
     conditions: tuple[Condition, ...] = Field(
         default=(),
-        description="Conditions by type.",
+        description="The policy's conditions.",
         json_schema_extra={"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["type"]},
     )
 

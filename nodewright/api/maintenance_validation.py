@@ -83,7 +83,9 @@ def _min_remaining_faults(text: str, windows: tuple[Window, ...]) -> Iterator[Fa
         yield Fault("spec.minRemaining", text, "must be a duration of 0 or more, such as 45m")
     elif windows and _seconds(text) >= (longest := longest_window(windows)):
         shown = format_duration(round(longest * SECOND))
-        yield Fault("spec.minRemaining", text, f"must be below the longest window ({shown}), or no node is admitted")
+        yield Fault(
+            "spec.minRemaining", text, f"must be shorter than the longest window ({shown}), or no node can start"
+        )
 
 
 def _freeze_faults(freeze: Freeze, path: str) -> Iterator[Fault]:
@@ -97,11 +99,11 @@ def _freeze_faults(freeze: Freeze, path: str) -> Iterator[Fault]:
         if end is None:
             yield Fault(child(path, "until"), freeze.until, NOT_AN_INSTANT)
         elif start is not None and end <= start:
-            yield Fault(child(path, "until"), freeze.until, f"must be after from, {freeze.from_}")
+            yield Fault(child(path, "until"), freeze.until, f"must be later than from ({freeze.from_})")
 
 
 def _seconds(text: str) -> float:
-    """The duration in seconds; negative if the text is not one."""
+    """Return the duration in seconds, or -1 if the text is not a duration."""
     try:
         return duration_seconds(text)
     except DurationError:

@@ -29,7 +29,7 @@ CONTAINER_SHA_PATTERN: Final = "^(sha256:[0-9a-f]{64})?$"
 
 
 class Sequencing(StrEnum):
-    """Whether successors wait per node or for all nodes (ROL-17)."""
+    """Whether later NodeWrights wait per node or for all nodes (ROL-17)."""
 
     NODE = "node"
     ALL = "all"
@@ -53,7 +53,7 @@ class InterruptionBudget(Model):
             "x-kubernetes-validations": [
                 {
                     "rule": "!has(self.percent) || !has(self.count)",
-                    "message": "has both percent and count; keep one of the two",
+                    "message": "has both percent and count; set only one",
                 }
             ]
         }
@@ -62,10 +62,10 @@ class InterruptionBudget(Model):
     percent: int | None = Field(
         default=None,
         json_schema_extra={"minimum": 0, "maximum": 100},
-        description="Share of the selected nodes, rounded down, at least one.",
+        description="Percentage of the selected nodes. It is rounded down, but allows at least one node.",
     )
     count: int | None = Field(
-        default=None, json_schema_extra={"minimum": 0}, description="Number of nodes; 0 admits none."
+        default=None, json_schema_extra={"minimum": 0}, description="Number of nodes. With 0, no node starts."
     )
 
     @property
@@ -79,7 +79,7 @@ class DeploymentPolicyOptions(Model):
 
     reset_batch_state_on_completion: bool | None = Field(
         default=None,
-        description="Wins over the policy's own setting for this NodeWright (ROL-15). Unset leaves it to the policy.",
+        description="Overrides the policy's setting for this NodeWright. If unset, the policy's setting applies.",
     )
 
 
@@ -93,15 +93,17 @@ class DrainConfig(Model):
         default=True, description="When false, pods with emptyDir volumes block the drain."
     )
     force: bool = Field(default=True, description="When false, pods without a controller block the drain.")
-    ignore_daemon_sets: bool = Field(default=True, description="Leave pods of DaemonSets alone.")
-    timeout: Duration | None = Field(default=None, description="Bounds the whole drain; unset or 0 means no timeout.")
+    ignore_daemon_sets: bool = Field(default=True, description="Do not evict DaemonSet pods.")
+    timeout: Duration | None = Field(
+        default=None, description="Timeout of the whole drain. Unset or 0 means no timeout."
+    )
     grace_period: Duration | None = Field(default=None, description="Overrides the pods' own termination grace period.")
     evict_system_pods: bool | None = Field(
         default=None,
-        description="When true, pods in kube-system and pods that tolerate the cordon are evicted too. Unset leaves them.",
+        description="Also evict pods in kube-system and pods that tolerate the cordon. If unset, they are not evicted.",
     )
     skip_pods: LabelSelector | None = Field(
-        default=None, description="Pods that a drain neither evicts nor waits for; must not be empty."
+        default=None, description="Selects pods that the drain does not evict or wait for. Must not be empty."
     )
 
     def skips(self, labels: Mapping[str, str]) -> bool:
@@ -110,7 +112,7 @@ class DrainConfig(Model):
 
     @property
     def timeout_seconds(self) -> float | None:
-        """Seconds the whole drain may take; None and 0 mean no bound."""
+        """The timeout of the whole drain in seconds. None and 0 mean no timeout."""
         return _seconds(self.timeout)
 
     @property
@@ -122,8 +124,8 @@ class DrainConfig(Model):
 class Interrupt(Model):
     """What has to happen to the node for a package or a config change to take effect."""
 
-    type: InterruptType = Field(description="What runs on the host.")
-    services: tuple[str, ...] = Field(default=(), description="Units to restart; only for type service.")
+    type: InterruptType = Field(description="Type of the interrupt, such as a reboot or a service restart.")
+    services: tuple[str, ...] = Field(default=(), description="The systemd units to restart. Only for type service.")
 
 
 class Resources(Model):
@@ -136,30 +138,30 @@ class Resources(Model):
     )
 
     cpu_request: Quantity | None = Field(default=None, description="CPU request.")
-    cpu_limit: Quantity | None = Field(default=None, description="CPU limit, at least the request.")
+    cpu_limit: Quantity | None = Field(default=None, description="CPU limit. Must be at least cpuRequest.")
     memory_request: Quantity | None = Field(default=None, description="Memory request.")
-    memory_limit: Quantity | None = Field(default=None, description="Memory limit, at least the request.")
+    memory_limit: Quantity | None = Field(default=None, description="Memory limit. Must be at least memoryRequest.")
 
     @property
     def is_set(self) -> bool:
-        """Whether all four fields are there, so that they apply (CON-23)."""
+        """Whether all four fields are set. They apply only then (CON-23)."""
         return None not in (self.cpu_request, self.cpu_limit, self.memory_request, self.memory_limit)
 
 
 class Uninstall(Model):
     """Whether the package supports uninstalling, and whether to uninstall it now (CHG-7 to CHG-10)."""
 
-    enabled: bool = Field(default=False, description="The package can uninstall what it did.")
-    apply: bool = Field(default=False, description="Uninstall it from every node.")
+    enabled: bool = Field(default=False, description="Whether the package supports uninstalling.")
+    apply: bool = Field(default=False, description="Uninstall the package from every node. Requires enabled.")
 
 
 class Package(Model):
     """One unit of work: an image whose scripts run on the host."""
 
-    name: str | None = Field(default=None, description="Must not be set: the key of the map is the name.")
+    name: str | None = Field(default=None, description="Must not be set. The package's key in packages is its name.")
     version: str = Field(
         default="",
-        description="Semver without a leading v; the image tag and the ordering key.",
+        description="Semantic version without a leading v. It is the image tag, and raising it starts an upgrade.",
         json_schema_extra={"required": True, "maxLength": LONGEST_VERSION, "pattern": VERSION_PATTERN},
     )
     image: str = Field(
@@ -170,37 +172,39 @@ class Package(Model):
     container_sha: str | None = Field(
         default=None,
         alias="containerSHA",
-        description="sha256 digest that pins the image's bytes.",
+        description="A sha256 digest. If set, the image is pulled by this digest instead of by tag.",
         json_schema_extra={"pattern": CONTAINER_SHA_PATTERN},
     )
-    interrupt: Interrupt | None = Field(default=None, description="Interrupt to run after the package was applied.")
+    interrupt: Interrupt | None = Field(default=None, description="Interrupt to run after the package is applied.")
     depends_on: dict[str, str] = Field(
         default_factory=dict,
-        description="Packages that must be complete first: name to version.",
+        description="Packages that must be complete on the node first, as a map of name to version.",
         json_schema_extra={"additionalProperties": {"type": "string", "minLength": 1}},
     )
     config_map: dict[str, str] = Field(
-        default_factory=dict, description="Configuration files for the package: name to content."
+        default_factory=dict, description="Configuration files for the package, as a map of file name to content."
     )
     config_interrupts: dict[str, Interrupt] = Field(
         default_factory=dict,
-        description="Interrupt to run when a key of configMap changes; the key may contain * as a wildcard.",
+        description="Interrupt to run when a configMap key changes. A key may contain * as a wildcard.",
     )
     env: tuple[dict[str, Any], ...] = Field(
-        default=(), description="Environment of the package's containers, as in a pod."
+        default=(), description="Environment variables of the package's containers, as in a pod."
     )
-    agent_image_override: str | None = Field(default=None, description="Agent image with tag, for this package only.")
+    agent_image_override: str | None = Field(
+        default=None, description="Overrides the agent image for this package. Include the tag."
+    )
     resources: Resources | None = Field(
-        default=None, description="CPU and memory of the package's containers; all four or none."
+        default=None, description="CPU and memory of the package's containers. Set all four fields or none."
     )
     graceful_shutdown: Duration | None = Field(
         default=None, description="Termination grace period of the package's pods."
     )
     stage_timeout: Duration | None = Field(
         default=None,
-        description="Bounds one attempt at each stage, for an interrupt the whole stage; 0 means no bound.",
+        description="Timeout of one attempt at a stage, or of a whole interrupt stage. 0 means no timeout.",
     )
-    uninstall: Uninstall = Field(default_factory=Uninstall, description="Explicit uninstall.")
+    uninstall: Uninstall = Field(default_factory=Uninstall, description="Settings for uninstalling the package.")
 
     @property
     def image_reference(self) -> str:
@@ -222,41 +226,45 @@ class NodeWrightSpec(Model):
     """The packages to run, the nodes to run them on, and the pace of the rollout."""
 
     node_selectors: LabelSelector = Field(
-        default_factory=LabelSelector, description="Nodes this applies to; empty selects every node of the cluster."
+        default_factory=LabelSelector, description="Selects the nodes to change. An empty selector selects every node."
     )
     interruption_budget: InterruptionBudget | None = Field(
-        default=None, description="How many nodes may be worked on at once; unset means all. Excludes deploymentPolicy."
+        default=None,
+        description="How many nodes may be in progress at a time; all if unset. Cannot be used with deploymentPolicy.",
     )
     deployment_policy: str = Field(
-        default="", description="Name of the DeploymentPolicy for a rollout by compartments."
+        default="", description="Name of the DeploymentPolicy that divides the rollout into compartments."
     )
     deployment_policy_options: DeploymentPolicyOptions = Field(
-        default_factory=DeploymentPolicyOptions, description="Overrides of the policy for this NodeWright."
+        default_factory=DeploymentPolicyOptions, description="Overrides DeploymentPolicy settings for this NodeWright."
     )
     pacing: Pacing = Field(
         default=Pacing.BATCHES,
-        description="Rolling starts the next node as soon as one finishes; compartments with a strategy keep batches.",
+        description="Rolling starts the next node as soon as one finishes. Compartments with a strategy use batches.",
     )
     pre_pull_images: bool = Field(
-        default=False, description="Pull package and agent images to a node before it is selected and cordoned."
+        default=False, description="Pull package and agent images to a node before its batch starts and it is cordoned."
     )
     workloads: Workloads = Field(
-        default_factory=Workloads, description="How nodes with protected pods and autoscalers are treated."
+        default_factory=Workloads, description="How the rollout handles protected pods and autoscalers."
     )
     priority: int = Field(
-        default=200, json_schema_extra={"minimum": 1}, description="Order among NodeWrights; lower runs first."
+        default=200, json_schema_extra={"minimum": 1}, description="Order among NodeWrights. Lower values run first."
     )
     sequencing: Sequencing = Field(
-        default=Sequencing.NODE, description="Whether later NodeWrights wait per node or for all nodes."
+        default=Sequencing.NODE,
+        description="Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).",
     )
     health: Health | None = Field(
         default=None, description="Checks that each node must pass, and when the rollout halts or needs an approval."
     )
-    hooks: tuple[Hook, ...] = Field(default=(), description="Endpoints that can hold the rollout or are notified.")
-    serial: bool = Field(default=False, description="One package at a time on each node.")
+    hooks: tuple[Hook, ...] = Field(
+        default=(), description="External endpoints that can block the rollout or receive notifications."
+    )
+    serial: bool = Field(default=False, description="Run one package at a time on each node.")
     pod_non_interrupt_labels: LabelSelector = Field(
         default_factory=LabelSelector,
-        description="Pods that must have left a node before its drain begins; empty protects none.",
+        description="Selects pods that must finish before their node is drained. An empty selector protects no pods.",
     )
     drain_config: DrainConfig = Field(
         default_factory=DrainConfig,
@@ -267,15 +275,15 @@ class NodeWrightSpec(Model):
         default=(), description="Tolerations added to every package pod."
     )
     runtime_required: bool = Field(
-        default=False, description="A node must complete this before workloads may run there."
+        default=False, description="A node must complete this NodeWright before workloads may run on it."
     )
     auto_taint_new_nodes: bool = Field(
-        default=False, description="Put the runtime-required taint on new selected nodes; needs runtimeRequired."
+        default=False, description="Add the runtime-required taint to new selected nodes. Requires runtimeRequired."
     )
     runtime_required_cordon_after: bool = Field(
         default=False, description="Leave the node cordoned when the runtime-required taint is removed."
     )
-    packages: dict[str, Package] = Field(default_factory=dict, description="The work, by package name.")
+    packages: dict[str, Package] = Field(default_factory=dict, description="The packages to run on each node, by name.")
 
     @cached_property
     def node_selector_matcher(self) -> Matcher:

@@ -35,7 +35,7 @@ class QuantityError(ValueError):
 
 
 def parse_quantity(written: Quantity) -> Decimal:
-    """The value of a quantity. Raises `QuantityError`."""
+    """Return the value of a quantity. Raises `QuantityError`."""
     text = written if isinstance(written, str) else repr(written)
     form = _FORM.fullmatch(text)
     if form is None or len(text) > _MAX_DIGITS:
@@ -44,7 +44,7 @@ def parse_quantity(written: Quantity) -> Decimal:
     if suffix[:1] in {"e", "E"} and len(suffix) > 1 and suffix != "Ei":
         exponent = int(suffix[1:])
         if abs(exponent) > _MAX_DIGITS:
-            raise QuantityError(f"{text!r} has an exponent beyond {_MAX_DIGITS}")
+            raise QuantityError(f"{text!r} has an exponent outside the range -{_MAX_DIGITS} to {_MAX_DIGITS}")
         return number.scaleb(exponent, context=_EXACT)
     return _EXACT.multiply(number, _SUFFIXES[suffix]) if suffix else number
 

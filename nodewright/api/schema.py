@@ -106,8 +106,8 @@ def _key_reference(what: str) -> Schema:
         "description": f"A key of a {what} in the operator's namespace.",
         "properties": {
             "name": _text(f"Name of the {what}."),
-            "key": _text("Key in it."),
-            "optional": {"type": "boolean", "description": "Whether it may be missing."},
+            "key": _text("The key to select."),
+            "optional": {"type": "boolean", "description": f"Whether the {what} or its key may be missing."},
         },
         "required": ["key"],
         "x-kubernetes-map-type": "atomic",
@@ -119,10 +119,10 @@ _ENV_VAR: Final[Schema] = {
     "description": "An environment variable, as in a pod.",
     "properties": {
         "name": _text("Name of the variable."),
-        "value": _text("Its value."),
+        "value": _text("Value of the variable."),
         "valueFrom": {
             "type": "object",
-            "description": "Where the value comes from instead.",
+            "description": "Source of the value. Cannot be used with value.",
             "properties": {
                 "configMapKeyRef": _key_reference("ConfigMap"),
                 "secretKeyRef": _key_reference("Secret"),
@@ -130,7 +130,7 @@ _ENV_VAR: Final[Schema] = {
                     "type": "object",
                     "description": "A field of the pod.",
                     "properties": {
-                        "apiVersion": _text("Version of the schema of the field, v1 if unset."),
+                        "apiVersion": _text("API version of the field's schema. Defaults to v1."),
                         "fieldPath": _text("Path of the field."),
                     },
                     "required": ["fieldPath"],
@@ -140,9 +140,9 @@ _ENV_VAR: Final[Schema] = {
                     "type": "object",
                     "description": "A resource of a container.",
                     "properties": {
-                        "containerName": _text("Name of the container, this one if unset."),
-                        "resource": _text("The resource, as limits.cpu."),
-                        "divisor": {"description": "Unit of the value, 1 if unset.", **QUANTITY},
+                        "containerName": _text("Name of the container. Defaults to the current container."),
+                        "resource": _text("The resource, such as limits.cpu."),
+                        "divisor": {"description": "Unit of the value. Defaults to 1.", **QUANTITY},
                     },
                     "required": ["resource"],
                     "x-kubernetes-map-type": "atomic",
@@ -152,9 +152,9 @@ _ENV_VAR: Final[Schema] = {
                     "description": "A variable in a file of a volume.",
                     "properties": {
                         "volumeName": _text("Name of the volume."),
-                        "path": _text("Path of the file in it."),
+                        "path": _text("Path of the file in the volume."),
                         "key": _text("Name of the variable in the file."),
-                        "optional": {"type": "boolean", "description": "Whether it may be missing."},
+                        "optional": {"type": "boolean", "description": "Whether the file or its key may be missing."},
                     },
                     "required": ["key", "path", "volumeName"],
                     "x-kubernetes-map-type": "atomic",

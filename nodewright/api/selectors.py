@@ -32,7 +32,7 @@ class Requirement(Model):
     """One match expression."""
 
     key: str = Field(
-        default="", description="Label key that the expression is about.", json_schema_extra={"required": True}
+        default="", description="Label key that the expression applies to.", json_schema_extra={"required": True}
     )
     operator: str = Field(
         default="",
@@ -43,22 +43,22 @@ class Requirement(Model):
 
 
 class LabelSelector(Model):
-    """All of `matchLabels` and `matchExpressions` must hold; the empty selector matches everything."""
+    """A label selector. All `matchLabels` and `matchExpressions` must match. An empty selector matches everything."""
 
     model_config = ConfigDict(json_schema_extra={"x-kubernetes-map-type": "atomic"})
 
     match_labels: dict[str, str] = Field(
         default_factory=dict,
-        description="Labels that must be there with these values.",
+        description="Labels that an object must have, with these values.",
         # Without `nullable`, the API server silently drops the label in `matchLabels: {worker: }`, and the empty
         # selector then selects everything.
         json_schema_extra={"additionalProperties": {"type": "string", "nullable": True}},
     )
-    match_expressions: tuple[Requirement, ...] = Field(default=(), description="Expressions that must all hold.")
+    match_expressions: tuple[Requirement, ...] = Field(default=(), description="Expressions that must all match.")
 
     @classmethod
     def parse(cls, raw: Mapping[str, object]) -> Self:
-        """A selector from decoded JSON. Raises pydantic's `ValidationError` if its shape is wrong."""
+        """Parse a selector from decoded JSON. Raises pydantic's `ValidationError` for a value of the wrong type."""
         return cls.model_validate(raw, strict=False)
 
     @property
@@ -131,6 +131,8 @@ def _compiled_requirement(requirement: Requirement) -> Matcher:
             return lambda _: False
 
 
+KEY_SYNTAX: Final = "use an optional DNS prefix and `/`, then at most 63 letters, digits, `-`, `_` or `.`"
+VALUE_SYNTAX: Final = "use at most 63 letters, digits, `-`, `_` or `.`, and start and end with a letter or digit"
 _NAME_PART: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?")
 
 
@@ -172,17 +174,9 @@ def _requirement_faults(requirement: Requirement, path: str) -> Iterator[Fault]:
 
 def _key_faults(name: str, path: str) -> Iterator[Fault]:
     if not is_qualified_name(name):
-        yield Fault(
-            path,
-            name,
-            "is not a label key: an optional DNS prefix and `/`, then at most 63 letters, digits, `-`, `_`, `.`",
-        )
+        yield Fault(path, name, f"is not a valid label key; {KEY_SYNTAX}")
 
 
 def _value_faults(value: str, path: str) -> Iterator[Fault]:
     if not is_label_value(value):
-        yield Fault(
-            path,
-            value,
-            "is not a label value: at most 63 letters, digits, `-`, `_`, `.`, first and last a letter or digit",
-        )
+        yield Fault(path, value, f"is not a valid label value; {VALUE_SYNTAX}")

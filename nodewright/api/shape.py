@@ -110,7 +110,9 @@ def bounds_faults(model: Model, path: str) -> Iterator[Fault]:
             least, most = field.json_schema_extra.get("minimum"), field.json_schema_extra.get("maximum")
             if (isinstance(least, int) and value < least) or (isinstance(most, int) and value > most):
                 yield Fault(
-                    where, value, f"must be {least} to {most}" if most is not None else f"must be at least {least}"
+                    where,
+                    value,
+                    f"must be between {least} and {most}" if most is not None else f"must be at least {least}",
                 )
 
 
@@ -120,14 +122,14 @@ def needs_quotes(value: object, written: str) -> str:
 
 
 def child(path: str, *steps: str | int) -> str:
-    """The path of a field below `path`; an integer is the index of a list's entry."""
+    """Return the path of a field below `path`. An integer step is a list index."""
     for step in steps:
         path += f"[{step}]" if isinstance(step, int) else f".{step}" if path else step
     return path
 
 
 def entry(path: str, name: object) -> str:
-    """The path of a map's entry."""
+    """Return the path of a map entry."""
     return f"{path}[{name}]"
 
 
@@ -186,8 +188,15 @@ _MAPS: Final = frozenset({"packages", "configMap", "configInterrupts", "dependsO
 """Fields whose children are entries of a map, not fields."""
 
 
+_TYPE_NAMES: Final = {
+    "bool_type": "true or false",
+    "dict_type": "an object",
+    "int_type": "an integer",
+    "string_type": "a string",
+    "tuple_type": "a list",
+}
 _QUOTED: Final = {"int_type": "'-?[0-9]+'", "bool_type": "'(true|false)'"}
-"""By type of error, the strings that would be valid without their quotes."""
+"""For each error type, a pattern for the strings that would be valid without their quotes."""
 
 
 def _faults(details: Iterable[ErrorDetails], document: object, path: str) -> Iterable[Fault]:
@@ -197,14 +206,22 @@ def _faults(details: Iterable[ErrorDetails], document: object, path: str) -> Ite
             where = entry(where, step) if in_map else child(where, step)
             in_map = not in_map and step in _MAPS
         missing = detail["type"] == "missing"
-        message = "is required" if missing else f"is misshapen: {detail['msg'][:1].lower()}{detail['msg'][1:]}"
+        message = "is required" if missing else _expected(detail)
         if detail["type"] == "string_type" and detail["input"] is None:
-            message = 'has no value; write "" for the empty one'
+            message = 'has no value; write "" for an empty value'
         elif detail["type"] == "string_type" and isinstance(detail["input"], bool | int | float):
             message = needs_quotes(detail["input"], _short(detail["input"]))
         elif detail["type"] in _QUOTED and re.fullmatch(_QUOTED[detail["type"]], _short(detail["input"])):
             message = "is read as a string; remove the quotes"
         yield Fault(where, None if missing else detail["input"], message)
+
+
+def _expected(detail: ErrorDetails) -> str:
+    """Return the message for a value of the wrong type, in the terms of YAML where pydantic uses those of Python."""
+    if detail["type"] in _TYPE_NAMES:
+        return f"must be {_TYPE_NAMES[detail['type']]}"
+    text = detail["msg"][:1].lower() + detail["msg"][1:]
+    return text.replace("input should", "must", 1) if text.startswith("input should") else f"is invalid: {text}"
 
 
 def _steps(detail: ErrorDetails, document: object) -> tuple[str | int, ...]:

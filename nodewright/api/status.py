@@ -16,7 +16,7 @@ from nodewright.api.shape import Model, parse_leniently
 
 
 class Status(StrEnum):
-    """Status of a node for a CR, and of a CR (ROL-20, ROL-21)."""
+    """The status of a NodeWright, or of one of its nodes (ROL-20, ROL-21)."""
 
     COMPLETE = "complete"
     IN_PROGRESS = "in_progress"
@@ -29,7 +29,7 @@ class Status(StrEnum):
 
 
 class Stage(StrEnum):
-    """What runs for a package on a node (LIF-5)."""
+    """One phase of a package on a node (LIF-5)."""
 
     APPLY = "apply"
     UPGRADE = "upgrade"
@@ -79,69 +79,77 @@ class State(StrEnum):
 class Condition(Model):
     """A standard Kubernetes condition."""
 
-    type: str = Field(default="", description="Type, unique in the list.", json_schema_extra={"required": True})
+    type: str = Field(
+        default="", description="Type of the condition. Unique in the list.", json_schema_extra={"required": True}
+    )
     status: str = Field(default="", description="True, False or Unknown.", json_schema_extra={"required": True})
-    reason: str = Field(default="", description="One word for programs.", json_schema_extra={"required": True})
-    message: str = Field(default="", description="A sentence for people.")
+    reason: str = Field(
+        default="", description="Machine-readable reason for the status.", json_schema_extra={"required": True}
+    )
+    message: str = Field(default="", description="Human-readable details.")
     last_transition_time: str = Field(
         default="",
         description="When the status last changed.",
         json_schema_extra={"required": True, "format": "date-time"},
     )
-    observed_generation: int = Field(default=0, description="Generation of the spec it was computed for.")
+    observed_generation: int = Field(default=0, description="Generation of the spec that the condition describes.")
 
 
 class BatchState(Model):
-    """Where a compartment is in its rollout (ROL-11)."""
+    """The progress of a compartment's batches (ROL-11)."""
 
-    current_batch: int = Field(default=1, description="Number of the batch, from 1.")
+    current_batch: int = Field(default=1, description="Number of the current batch, starting at 1.")
     evaluated: bool = Field(default=False, description="Whether the current batch has been evaluated.")
-    consecutive_failures: int = Field(default=0, description="Failed batches in a row.")
+    consecutive_failures: int = Field(default=0, description="Number of consecutive failed batches.")
     completed_nodes: int = Field(default=0, description="Nodes that succeeded since the batch state was last reset.")
     failed_nodes: int = Field(default=0, description="Nodes that failed since the batch state was last reset.")
-    should_stop: bool = Field(default=False, description="No new batch is picked until the batch state is reset.")
-    last_batch_size: int = Field(default=0, description="Size the strategy gave the last batch.")
+    should_stop: bool = Field(default=False, description="If true, no new batch starts until the batch state is reset.")
+    last_batch_size: int = Field(default=0, description="Size of the last batch, as set by the strategy.")
     last_batch_failed: bool = Field(default=False, description="Whether the last batch failed.")
 
 
 class CompartmentStatus(Model):
     """One compartment of the rollout."""
 
-    matched: int = Field(default=0, description="Nodes of the compartment.")
-    ceiling: int = Field(default=0, description="Nodes its budget allows at once.")
-    in_progress: int = Field(default=0, description="Nodes being worked on.")
-    completed: int = Field(default=0, description="Complete nodes.")
-    progress_percent: int = Field(default=0, description="Complete and erroring nodes, in percent of all.")
-    batch_state: BatchState = Field(default_factory=BatchState, description="Where the rollout is.")
+    matched: int = Field(default=0, description="Number of nodes in the compartment.")
+    ceiling: int = Field(default=0, description="Number of nodes that the budget allows at a time.")
+    in_progress: int = Field(default=0, description="Number of nodes in progress.")
+    completed: int = Field(default=0, description="Number of complete nodes.")
+    progress_percent: int = Field(default=0, description="Percentage of the nodes that are complete or erroring.")
+    batch_state: BatchState = Field(default_factory=BatchState, description="Progress of the compartment's batches.")
 
 
 class NodeWrightStatus(Model):
     """The status that the operator publishes. Every field may be absent."""
 
-    observed_generation: int = Field(default=0, description="Generation of the spec that has been computed.")
-    status: str = Field(default="", description="Status of the whole.")
+    observed_generation: int = Field(default=0, description="Generation of the spec that this status describes.")
+    status: str = Field(default="", description="Overall status of the NodeWright.")
     node_status: dict[str, str] = Field(default_factory=dict, description="Status of each selected node.")
     node_state: dict[str, dict[str, Any]] = Field(
-        default_factory=dict, description="Each node's entries, by package|version."
+        default_factory=dict, description="State of each package on each node, keyed by package|version."
     )
     conditions: tuple[Condition, ...] = Field(
         default=(),
-        description="Conditions by type.",
+        description="The NodeWright's conditions.",
         json_schema_extra={"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["type"]},
     )
-    node_boot_ids: dict[str, str] = Field(default_factory=dict, description="Boot ID each node's work was done under.")
-    node_priority: dict[str, str] = Field(default_factory=dict, description="When each node was picked.")
-    node_order: dict[str, int] = Field(default_factory=dict, description="SKYHOOK_NODE_ORDER of each picked node.")
-    node_order_offset: int = Field(default=0, description="The next number to give.")
-    rollout: int = Field(default=0, description="Rises whenever batch state returns to its start.")
+    node_boot_ids: dict[str, str] = Field(
+        default_factory=dict, description="Boot ID that each node had when its packages ran."
+    )
+    node_priority: dict[str, str] = Field(default_factory=dict, description="When each node was selected for a batch.")
+    node_order: dict[str, int] = Field(
+        default_factory=dict, description="SKYHOOK_NODE_ORDER of each node that was selected for a batch."
+    )
+    node_order_offset: int = Field(default=0, description="The next SKYHOOK_NODE_ORDER to assign.")
+    rollout: int = Field(default=0, description="A counter that increases whenever the batch state is reset.")
     config_updates: dict[str, tuple[str, ...]] = Field(
-        default_factory=dict, description="Changed configMap keys of each package that are not settled yet."
+        default_factory=dict, description="For each package, the changed configMap keys whose rollout is pending."
     )
     compartment_statuses: dict[str, CompartmentStatus] = Field(
-        default_factory=dict, description="Each compartment of the rollout."
+        default_factory=dict, description="Status of each compartment."
     )
-    nodes_in_progress: int = Field(default=0, description="Nodes being worked on.")
-    complete_nodes: str = Field(default="", description="Complete of all selected nodes, as 3/5.")
+    nodes_in_progress: int = Field(default=0, description="Number of nodes in progress.")
+    complete_nodes: str = Field(default="", description="Complete nodes out of all selected nodes, such as 3/5.")
     revision: str = Field(default="", description="Digest of the packages' versions and applied configurations.")
     package_list: str = Field(default="", description="Packages as name:version, separated by commas.")
 

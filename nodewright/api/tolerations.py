@@ -6,7 +6,7 @@ from typing import Final
 from pydantic import Field
 
 from nodewright.api.keys import is_label_value
-from nodewright.api.selectors import is_qualified_name
+from nodewright.api.selectors import VALUE_SYNTAX, is_qualified_name
 from nodewright.api.shape import Fault, Model, child
 
 NO_SCHEDULE: Final = "NoSchedule"
@@ -27,7 +27,7 @@ CONDITION_TAINTS: Final = frozenset(
 class Toleration(Model):
     """The taints that a pod tolerates. An empty key with `Exists` matches every key, an empty effect every effect."""
 
-    key: str = Field(default="", description="Taint key; empty with operator Exists matches every key.")
+    key: str = Field(default="", description="Taint key. An empty key with operator Exists matches every key.")
     operator: str = Field(
         default="",
         description="Exists or Equal; empty means Equal.",
@@ -40,7 +40,7 @@ class Toleration(Model):
         json_schema_extra={"enum": [*EFFECTS, ""]},
     )
     toleration_seconds: int | None = Field(
-        default=None, description="With effect NoExecute: how long the taint is tolerated; unset means for ever."
+        default=None, description="How long a NoExecute taint is tolerated. If unset, it is tolerated forever."
     )
 
     def tolerates(self, *, key: str, value: str, effect: str) -> bool:
@@ -62,13 +62,13 @@ class Toleration(Model):
         return self.model_dump(by_alias=True, exclude_unset=True)
 
 
-_NO_VALUE: Final = "is not a taint value: at most 63 letters, digits, `-`, `_`, `.`, first and last a letter or digit"
+_NO_VALUE: Final = f"is not a valid taint value; {VALUE_SYNTAX}"
 
 
 def toleration_faults(toleration: Toleration, path: str) -> Iterator[Fault]:
     """Yield the validation errors that Kubernetes would report when it creates the pod."""
     if toleration.key and not is_qualified_name(toleration.key):
-        yield Fault(child(path, "key"), toleration.key, "is not a taint key; write it like example.com/reserved")
+        yield Fault(child(path, "key"), toleration.key, "is not a valid taint key; write it like example.com/reserved")
     if not toleration.key and toleration.operator != EXISTS:
         yield Fault(
             child(path, "operator"), toleration.operator, "must be Exists when key is empty, which matches all taints"

@@ -73,7 +73,7 @@ def name_faults(name: str) -> list[Fault]:
     if len(name) <= MAX_CR_NAME:
         return []
     return [
-        Fault("metadata.name", name, f"is longer than {MAX_CR_NAME} characters, the most that fits in node annotations")
+        Fault("metadata.name", name, f"is longer than {MAX_CR_NAME} characters and does not fit in node annotations")
     ]
 
 
@@ -115,12 +115,13 @@ def _pacing_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
     if spec.pacing is not Pacing.ROLLING:
         return
     if spec.health is not None and spec.health.approve_after:
-        yield Fault("spec.pacing", "Rolling", "excludes health.approveAfter, which needs batches; remove one of them")
+        yield Fault(
+            "spec.pacing", "Rolling", "cannot be used with health.approveAfter, which needs batches; remove one of them"
+        )
     for hook in spec.hooks:
         if hook.when is When.BEFORE_BATCH:
-            yield Fault(
-                "spec.pacing", "Rolling", f"excludes the BeforeBatch hook {hook.name}; use BeforeNode or Batches"
-            )
+            message = f"cannot be used with the BeforeBatch hook {hook.name}; use when: BeforeNode or pacing: Batches"
+            yield Fault("spec.pacing", "Rolling", message)
 
 
 def _skip_pods_faults(selector: LabelSelector | None, path: str) -> Iterator[Fault]:
@@ -134,21 +135,25 @@ def _skip_pods_faults(selector: LabelSelector | None, path: str) -> Iterator[Fau
 def _budget_of_spec_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
     budget = spec.interruption_budget or InterruptionBudget()
     if spec.deployment_policy and budget.is_set:
-        yield Fault("spec.deploymentPolicy", spec.deployment_policy, "excludes interruptionBudget; keep one of the two")
+        yield Fault(
+            "spec.deploymentPolicy", spec.deployment_policy, "cannot be used with interruptionBudget; set only one"
+        )
     if budget.percent is not None and budget.count is not None:
         written = {"percent": budget.percent, "count": budget.count}
-        yield Fault("spec.interruptionBudget", written, "has both percent and count; keep one of the two")
+        yield Fault("spec.interruptionBudget", written, "has both percent and count; set only one")
 
 
 def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
     if PACKAGE_NAME.fullmatch(name) is None:
-        yield Fault(path, name, f"is not a package name; it must match ^{PACKAGE_NAME.pattern}$")
+        yield Fault(path, name, f"is not a valid package name; it must match ^{PACKAGE_NAME.pattern}$")
     if package.name is not None:
-        yield Fault(child(path, "name"), package.name, "must not be set: the key of the map is the name")
+        yield Fault(child(path, "name"), package.name, "must not be set; the package's key is its name")
     yield from _version_faults(package.version, child(path, "version"))
     yield from image_faults(package.image, child(path, "image"))
     if package.container_sha and CONTAINER_SHA.fullmatch(package.container_sha) is None:
-        yield Fault(child(path, "containerSHA"), package.container_sha, "must be sha256: and 64 lower-case hex digits")
+        yield Fault(
+            child(path, "containerSHA"), package.container_sha, "must be sha256: followed by 64 lower-case hex digits"
+        )
     yield from _config_faults(package, path)
     yield from environment_faults(package.env, child(path, "env"))
     if package.agent_image_override:
@@ -173,13 +178,11 @@ def _version_faults(version: str, path: str) -> Iterator[Fault]:
 def _config_faults(package: Package, path: str) -> Iterator[Fault]:
     for name in package.config_map:
         if not is_config_key(name):
-            message = (
-                "is not a key of a ConfigMap: at most 253 letters, digits, `-`, `_`, `.`; it is a file name, not a path"
-            )
+            message = "is not a valid ConfigMap key; use a file name of at most 253 letters, digits, `-`, `_` or `.`"
             yield Fault(entry(child(path, "configMap"), name), name, message)
     size = sum(len(text.encode("utf-8", "surrogatepass")) for text in package.config_map.values())
     if size > MAX_CONFIG_BYTES:
-        message = f"holds {size} bytes; a ConfigMap holds {MAX_CONFIG_BYTES} (1 MiB) at most"
+        message = f"has {size} bytes; the limit of a ConfigMap is {MAX_CONFIG_BYTES} (1 MiB)"
         yield Fault(child(path, "configMap"), None, message)
     for pattern in package.config_interrupts:
         if not any(config_key_matches(pattern, name) for name in package.config_map):
@@ -190,7 +193,7 @@ def _unmatched(config_map: Mapping[str, str]) -> str:
     if not config_map:
         return "matches no key of configMap, which is empty"
     more = ", …" if len(config_map) > _MOST_SHOWN else ""
-    return f"matches no key of configMap; there are {', '.join(islice(config_map, _MOST_SHOWN))}{more}"
+    return f"matches no key of configMap, which has {', '.join(islice(config_map, _MOST_SHOWN))}{more}"
 
 
 def _resource_faults(resources: Resources, path: str) -> Iterator[Fault]:
@@ -208,7 +211,9 @@ def _resource_faults(resources: Resources, path: str) -> Iterator[Fault]:
         if written is None:
             continue
         if isinstance(written, float):
-            yield Fault(child(path, name), written, "must be in quotes: the API server takes a fraction as text only")
+            yield Fault(
+                child(path, name), written, "must be in quotes; the API server accepts a fraction only as a string"
+            )
             continue
         try:
             values[name] = parse_quantity(written)
@@ -217,11 +222,11 @@ def _resource_faults(resources: Resources, path: str) -> Iterator[Fault]:
             continue
         if values[name] <= 0:
             yield Fault(
-                child(path, name), written, "must be positive; without resources the namespace's defaults count"
+                child(path, name), written, "must be positive; to use the namespace's defaults, remove resources"
             )
     for limit, request in (("cpuLimit", "cpuRequest"), ("memoryLimit", "memoryRequest")):
         if limit in values and request in values and values[limit] < values[request]:
-            yield Fault(child(path, limit), fields[limit], f"is below {request}, {fields[request]}")
+            yield Fault(child(path, limit), fields[limit], f"must be at least {request} ({fields[request]})")
 
 
 def _duration_faults(text: str | None, path: str) -> Iterator[Fault]:
@@ -248,7 +253,9 @@ def _policy_faults(spec: DeploymentPolicySpec) -> Iterator[Fault]:
         canonical = compartment.selector.canonical()
         if canonical in selectors:
             selector = compartment.selector.model_dump(by_alias=True, exclude_unset=True)
-            yield Fault(child(path, "selector"), selector, f"is the same as that of compartment {selectors[canonical]}")
+            yield Fault(
+                child(path, "selector"), selector, f"duplicates the selector of compartment {selectors[canonical]}"
+            )
         selectors.setdefault(canonical, compartment.name)
         yield from _policy_default_faults(compartment, path)
 
@@ -257,9 +264,9 @@ def _compartment_name_faults(compartment: Compartment, names: set[str], path: st
     if not compartment.name:
         yield Fault(path, None, "is required")
     elif compartment.name == DEFAULT_COMPARTMENT:
-        yield Fault(path, compartment.name, "is reserved for the nodes that no compartment selects; take another")
+        yield Fault(path, compartment.name, "is reserved for the nodes that no compartment selects; use another name")
     elif compartment.name in names:
-        yield Fault(path, compartment.name, "is the name of another compartment too; give each its own")
+        yield Fault(path, compartment.name, "is already used by another compartment; use a unique name")
 
 
 def _policy_default_faults(policy: PolicyDefault, path: str) -> Iterator[Fault]:

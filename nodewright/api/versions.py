@@ -19,7 +19,7 @@ _LONGEST_PARSED: Final = 1024  # parsing longer numbers takes quadratic time
 
 
 class VersionChange(Enum):
-    """How a wanted version relates to the one a node has."""
+    """How the desired version compares to the installed one."""
 
     SAME = "same"
     INCREASE = "increase"
@@ -48,7 +48,7 @@ def compare_versions(*, have: str, want: str) -> VersionChange:
 
 
 def has_build_metadata(text: str) -> bool:
-    """Whether the version has a `+…` part, which an image tag cannot carry (ADM-20)."""
+    """Whether the version has a `+…` part, which is not valid in an image tag (ADM-20)."""
     return "+" in text
 
 

@@ -30,19 +30,19 @@ APPENDED_ENV: Final = (
     "SKYHOOK_BOOT_ID",
     "TRACEPARENT",
 )
-"""The variables that the operator appends after a package's own, and so overrides (CON-21)."""
+"""The variables that the operator appends to a package's `env`. They override the package's values (CON-21)."""
 _PRIVATE_KEY: Final = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----")
 _SECRET_WORDS: Final = ("password", "token", "secret")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WarningSettings:
-    """The operator's settings that warnings depend on; `lint` takes the defaults."""
+    """The operator's settings that warnings depend on; `lint` uses the defaults."""
 
     has_stage_timeout: bool = True
-    """Whether `JOB_STAGE_TIMEOUT` bounds stages."""
+    """Whether `JOB_STAGE_TIMEOUT` sets a timeout for stages."""
     hook_endpoints: Callable[[], Collection[str]] | None = None
-    """Gives the names in `HOOK_ENDPOINTS_FILE`; None outside the operator."""
+    """Returns the names in `HOOK_ENDPOINTS_FILE`; None outside the operator."""
 
 
 def warn_nodewright(
@@ -52,12 +52,12 @@ def warn_nodewright(
     annotations: Mapping[str, str],
     settings: WarningSettings = WarningSettings(),
 ) -> list[Fault]:
-    """All warnings about a NodeWright that need no cluster (ADM-20)."""
+    """Return all warnings about a NodeWright that need no cluster (ADM-20)."""
     return [*_metadata_warnings(labels, annotations), *_spec_warnings(spec, settings), *health_warnings(spec)]
 
 
 def warn_policy(spec: DeploymentPolicySpec) -> list[Fault]:
-    """All warnings about a DeploymentPolicy (ADM-21a)."""
+    """Return all warnings about a DeploymentPolicy (ADM-21a)."""
     found = list(_default_warnings(spec.default))
     for index, compartment in enumerate(spec.compartments):
         found += _strategy_warnings(compartment, child("spec.compartments", index))
@@ -89,18 +89,18 @@ def _metadata_warnings(labels: Mapping[str, str], annotations: Mapping[str, str]
 
 def _switch_warnings(path: str, value: str, word: str, prefix: str, kind: str) -> Iterator[Fault]:
     if word == "ignore":
-        yield Fault(path, value, f"has no effect here: {PREFIX}ignore is a label of a Node")
+        yield Fault(path, value, f"has no effect here: {PREFIX}ignore is a Node label")
     elif kind == "label":
-        yield Fault(path, value, f"has no effect as a label; annotate: {PREFIX}{word}=true")
+        yield Fault(path, value, f"has no effect as a label; use the annotation {PREFIX}{word}=true")
     elif prefix == LEGACY_PREFIX:
-        yield Fault(path, value, f"has no effect under the legacy prefix; annotate: {PREFIX}{word}=true")
+        yield Fault(path, value, f"has no effect under the legacy prefix; use the annotation {PREFIX}{word}=true")
     if value not in ("true", "false"):
-        yield Fault(path, value, 'has no effect: only "true" and "false" are understood')
+        yield Fault(path, value, 'has no effect: the value must be "true" or "false"')
 
 
 def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[Fault]:
     if spec.sequencing is Sequencing.ALL and spec.runtime_required:
-        message = "with runtimeRequired: new nodes keep their taint until every selected node is complete"
+        message = "with runtimeRequired keeps new nodes tainted until every selected node is complete"
         yield Fault("spec.sequencing", "all", message)
     if spec.auto_taint_new_nodes and not spec.runtime_required:
         yield Fault("spec.autoTaintNewNodes", True, "has no effect without runtimeRequired: true")
@@ -115,10 +115,10 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
         )
         yield Fault("spec.interruptionBudget", None, message)
     if budget is not None and budget.count is None and budget.percent is None and not spec.deployment_policy:
-        message = "limits nothing: every selected node is worked on at once; give count or percent"
+        message = "sets no limit, so all selected nodes start at the same time; set count or percent"
         yield Fault("spec.interruptionBudget", {}, message)
     if interrupted and not spec.drain_config.ignore_daemon_sets:
-        message = f"pods of DaemonSets come back at once, so that the drains for {interrupted[0]} may never end"
+        message = f"can keep the drains for {interrupted[0]} from finishing, because DaemonSets recreate evicted pods"
         yield Fault("spec.drainConfig.ignoreDaemonSets", False, message)
     for name, package in spec.packages.items():
         yield from _package_warnings(package, entry("spec.packages", name), settings)
@@ -126,7 +126,7 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
 
 def _package_warnings(package: Package, path: str, settings: WarningSettings) -> Iterator[Fault]:
     if has_build_metadata(package.version) and not package.container_sha:
-        message = "has build metadata, which an image tag cannot carry; set containerSHA"
+        message = "has build metadata, which is not valid in an image tag; set containerSHA"
         yield Fault(child(path, "version"), package.version, message)
     interrupts = {child(path, "interrupt"): package.interrupt} if package.interrupt else {}
     interrupts |= {
@@ -138,7 +138,7 @@ def _package_warnings(package: Package, path: str, settings: WarningSettings) ->
         yield from _reboot_warnings(package, path, settings)
     for index, variable in enumerate(package.env):
         if variable.get("name") in APPENDED_ENV:
-            message = "is set by the operator too, after this one, and its value counts"
+            message = "has no effect: the operator overrides this variable"
             yield Fault(child(child(path, "env", index), "name"), variable["name"], message)
     yield from _secret_warnings(package, child(path, "configMap"))
 
@@ -147,10 +147,12 @@ def _services_warnings(interrupt: Interrupt | None, path: str) -> Iterator[Fault
     if interrupt is None:
         return
     if interrupt.type is InterruptType.SERVICE and not interrupt.services:
-        yield Fault(child(path, "services"), None, "names no unit, so that type service restarts none")
+        yield Fault(
+            child(path, "services"), None, "is empty, so this service interrupt restarts nothing; list the units"
+        )
     for index, service in enumerate(interrupt.services if interrupt.type is InterruptType.SERVICE else ()):
         if service.split() != [service] or service.startswith("-"):
-            message = "is not the name of one unit: its restart fails, on a node that was drained for it"
+            message = "is not a single unit name, so the restart will fail after the node is drained"
             yield Fault(child(path, "services", index), service, message)
     if interrupt.type is not InterruptType.SERVICE and interrupt.services:
         services = list(interrupt.services)
@@ -159,7 +161,7 @@ def _services_warnings(interrupt: Interrupt | None, path: str) -> Iterator[Fault
 
 def _reboot_warnings(package: Package, path: str, settings: WarningSettings) -> Iterator[Fault]:
     where, seconds = child(path, "stageTimeout"), package.stage_timeout_seconds
-    message = "bounds nothing: a node that does not come back from its reboot is waited for without end"
+    message = "disables the timeout, so the rollout waits indefinitely for a node that does not return from its reboot"
     if package.stage_timeout is not None and seconds == 0:
         yield Fault(where, package.stage_timeout, message)
     elif package.stage_timeout is None and not settings.has_stage_timeout:
@@ -171,20 +173,14 @@ def _secret_warnings(package: Package, path: str) -> Iterator[Fault]:
     for name, text in package.config_map.items():
         words = [word for word in _SECRET_WORDS if word in name.lower()]
         if _PRIVATE_KEY.search(text):
-            yield Fault(
-                entry(path, name), None, "holds a private key, and ConfigMaps are no place for secrets; use a Secret"
-            )
+            yield Fault(entry(path, name), None, "contains a private key; store it in a Secret instead")
         elif words:
-            yield Fault(
-                entry(path, name),
-                None,
-                f"has {words[0]} in its name, and ConfigMaps are no place for secrets; use a Secret",
-            )
+            yield Fault(entry(path, name), None, f"has {words[0]} in its name; if it is confidential, use a Secret")
 
 
 def _default_warnings(default: PolicyDefault | None) -> Iterator[Fault]:
     if default is None:
-        message = "is not set: nodes that no compartment selects may all be worked on at once"
+        message = "is not set, so all nodes that no compartment selects may start at the same time"
         yield Fault("spec.default", None, message)
     else:
         yield from _strategy_warnings(default, "spec.default")
@@ -198,7 +194,7 @@ def _strategy_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
     limit = strategy.parameters.safety_limit
     if strategy.parameters.failure_threshold is not None and limit < 100:
         where = child(path, "strategy", strategy.kind.value, "failureThreshold")
-        message = f"stops the compartment only until {limit} percent of it are complete (safetyLimit)"
+        message = f"no longer stops the compartment once its progress reaches {limit} percent (safetyLimit)"
         yield Fault(where, strategy.parameters.failure_threshold, message)
 
 

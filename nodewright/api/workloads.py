@@ -12,7 +12,7 @@ _CORDON_AFTER: Final = "24h"
 
 
 class Pacing(StrEnum):
-    """Whether a free place in the budget waits for the rest of its batch (WRK-1)."""
+    """Whether the next node waits for the whole batch, or starts as soon as the budget allows (WRK-1)."""
 
     BATCHES = "Batches"
     ROLLING = "Rolling"
@@ -34,11 +34,11 @@ class Workloads(Model):
     )
     busy_nodes: BusyNodes = Field(
         default=BusyNodes.CORDON,
-        description="Cordon selects a node with protected pods and waits for them; Defer lets other nodes go first.",
+        description="Cordon cordons a node with protected pods and waits for them. Defer lets other nodes go first.",
     )
     cordon_after: Duration = Field(
         default=_CORDON_AFTER,
-        description="With Defer: how long a node is passed over before it is cordoned anyway.",
+        description="With busyNodes: Defer, how long a node is deferred before it is cordoned anyway.",
         json_schema_extra={"pattern": DURATION_PATTERN, "default": _CORDON_AFTER},
     )
     protect_from_autoscalers: bool = Field(

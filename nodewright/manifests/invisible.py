@@ -37,7 +37,7 @@ def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
 
 
 def invisible_hint(*texts: object) -> str:
-    """Return a clause that names the first invisible character in the strings, or an empty string."""
+    """Return a message suffix that names the first invisible character in the strings, or an empty string."""
     found = _INVISIBLE.search(" ".join(text for text in texts if isinstance(text, str)))
     return "" if found is None else f"; it contains {_advice(found[0])}"
 

@@ -44,7 +44,7 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
     """Turns parsed YAML into the JSON values that kubectl would send."""
 
     def resolve(self, kind: type[yaml.Node], value: Any, implicit: Any) -> Any:
-        """Return the tag of a node. That of a plain scalar follows from its text."""
+        """Return the tag of a node. A plain scalar's tag depends on its text."""
         if kind is yaml.ScalarNode and implicit[0]:
             return _PREFIX + _kind_of(str(value))
         return super().resolve(kind, value, implicit)  # type: ignore[no-untyped-call]
@@ -62,7 +62,7 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
         """Construct a node's value, and reject tags that JSON cannot represent."""
         if node.tag not in _TAGS:
-            _refuse(node, f"the tag {node.tag.removeprefix(_PREFIX)!r} stands for no JSON value")
+            _refuse(node, f"the tag {node.tag.removeprefix(_PREFIX)!r} has no JSON equivalent")
         if isinstance(node, yaml.ScalarNode):
             return _value(node)
         return super().construct_object(node, deep)
@@ -75,10 +75,10 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
         merged: set[str] = set()
         for key_node, value_node in node.value:
             if not isinstance(key_node, yaml.ScalarNode):
-                _refuse(key_node, "a key is no text")
+                _refuse(key_node, "a key must be a string")
             key = key_of(key_node)
             if key in found and id(key_node) in own and key not in merged:
-                _refuse(key_node, f"{key!r} is there twice in the same object")
+                _refuse(key_node, f"duplicate key {key!r}")
             (merged.discard if id(key_node) in own else merged.add)(key)
             found[key] = self.construct_object(value_node, deep=deep)
         return found
@@ -124,7 +124,7 @@ class Loader(_Values, yaml.SafeLoader):
 
 
 class _ExportLoader(_Values, yaml.composer.Composer):
-    """The same values from libyaml's parser, which is several times faster on exports of a whole cluster.
+    """Loads the same values with libyaml's parser, which is several times faster on exports of a whole cluster.
 
     Nodes are composed in Python because libyaml's composer crashes on deeply nested input.
     """
@@ -209,9 +209,9 @@ def check_size(node: yaml.Node, *, most: int = MOST_VALUES) -> None:
             under_way.discard(id(size))
             sizes[id(size)] = 1 + sum(sizes[id(child)] for child in children)
             if sizes[id(size)] > most:
-                _refuse(size, f"its aliases stand for more than {most} values")
+                _refuse(size, f"its aliases expand to more than {most} values")
         elif id(size) in under_way:
-            _refuse(size, "an anchor holds itself")
+            _refuse(size, "an anchor contains itself")
         elif id(size) not in sizes:
             under_way.add(id(size))
             stack.append((size, True))
@@ -264,7 +264,7 @@ def _value(node: yaml.ScalarNode) -> Any:
         case "int" | "float":
             number = _number(text)
             if isinstance(number, float) and not math.isfinite(number):
-                _refuse(node, f"{text} is no JSON value")
+                _refuse(node, f"{text} is not a valid JSON value")
             if number is not None and (kind == "float" or isinstance(number, int)):
                 return _as_json(number)
         case "str" | "timestamp":
@@ -273,7 +273,7 @@ def _value(node: yaml.ScalarNode) -> Any:
             return text
         case _:
             pass
-    return _refuse(node, f"{text[:60]!r} is no {kind}")
+    return _refuse(node, f"{text[:60]!r} is not a valid {kind}")
 
 
 def _readable(node: yaml.Node, text: str) -> str:
@@ -283,7 +283,7 @@ def _readable(node: yaml.Node, text: str) -> str:
         try:  # JSON writes a character beyond U+FFFF as two escapes, which YAML reads as two halves
             return text.encode("utf-16", "surrogatepass").decode("utf-16")
         except UnicodeDecodeError:
-            _refuse(node, "a text has half a character (a lone surrogate)")
+            _refuse(node, "a string contains an invalid Unicode character (a lone surrogate)")
     return text
 
 
@@ -303,12 +303,12 @@ def key_of(node: yaml.ScalarNode) -> str:
 
 
 def _as_json(number: float) -> int | float:
-    """As Go's JSON has it: `5.0` and `1e6` are whole numbers."""
+    """Convert a whole float such as `5.0` or `1e6` to an integer, as Go's JSON encoder does."""
     return int(number) if isinstance(number, float) and number.is_integer() and abs(number) <= _MOST else number
 
 
 def _float_key(number: float) -> str:
-    """As Go's `FormatFloat(number, 'g', -1, 32)`: the fewest digits that mean the same in single precision."""
+    """Format like Go's `FormatFloat(number, 'g', -1, 32)`: with the fewest digits that keep the float32 value."""
     single = _single(number)
     if math.isinf(single):
         return ".inf" if single > 0 else "-.inf"

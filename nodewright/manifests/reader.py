@@ -18,7 +18,7 @@ from nodewright.api.deployment_policy import DeploymentPolicySpec, parse_policy_
 from nodewright.api.hooks import not_called
 from nodewright.api.maintenance_validation import check_maintenance_policy
 from nodewright.api.nodewright import Metadata, NodeWrightSpec, parse_nodewright_spec
-from nodewright.api.selectors import is_qualified_name, label_faults
+from nodewright.api.selectors import KEY_SYNTAX, is_qualified_name, label_faults
 from nodewright.api.shape import Fault, needs_quotes, parse_leniently
 from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.manifests import kubectl_yaml
@@ -38,7 +38,7 @@ _CHECKS: Final[Mapping[str, Callable[[Mapping[str, Any]], list[Fault]]]] = {
 
 
 LEGACY_GROUP: Final = "skyhook.nvidia.com"
-_WRONG_VERSION: Final = f"is not known; write {keys.API_VERSION}"
+_WRONG_VERSION: Final = f"is not supported; use {keys.API_VERSION}"
 
 
 class ManifestError(ValueError):
@@ -56,21 +56,21 @@ class Document:
 
     @property
     def kind(self) -> str:
-        """Its kind."""
+        """The object's kind."""
         return _text(self.fields.get("kind"))
 
     @property
     def name(self) -> str:
-        """Its name."""
+        """The object's name."""
         metadata = self.fields.get("metadata")
         return _text(metadata.get("name")) if isinstance(metadata, dict) else ""
 
     def line_of(self, path: str) -> int:
-        """The line of a field path, or of the nearest field around it."""
+        """Return the line of a field, or of its nearest parent if the field is missing."""
         return self.position_of(path)[0]
 
     def position_of(self, path: str) -> tuple[int, int]:
-        """Line and column, from 1, of a field path, or of the nearest field around it."""
+        """Return the 1-based line and column of a field, or of its nearest parent if the field is missing."""
         mark = _mark_of(self._node, _steps(path))
         return mark.line + 1, mark.column + 1
 
@@ -80,7 +80,7 @@ class Document:
         return printable(f"{where}: {self.kind or 'object'} {self.name or '(no name)'}: {message}", one_line=True)
 
     def written_at(self, path: str) -> str | None:
-        """The scalar at a field path as the file spells it: `1.10`, where the value is 1.1."""
+        """Return a scalar field as it is written in the file, such as `1.10` for the value 1.1."""
         node: yaml.Node | None = self._node
         for step in _steps(path):
             node = None if node is None else _child(node, step)
@@ -112,7 +112,9 @@ def read_manifests(files: Iterable[str], *, needs_nodewright: bool = True) -> Ma
     files = tuple(files)
     found = check_documents(document for file in files_of(files) for document in documents_in(*read_text(file)))
     if needs_nodewright and not found.nodewrights:
-        raise ManifestError(f"there is no {keys.NODEWRIGHT_KIND} in {', '.join(files)}; give a manifest with one")
+        raise ManifestError(
+            f"there is no {keys.NODEWRIGHT_KIND} in {', '.join(files)}; pass a manifest that contains one"
+        )
     return found
 
 
@@ -130,13 +132,13 @@ def files_of(files: Iterable[str]) -> Iterator[str]:
     """Yield the files, with directories expanded. Raises ManifestError for an empty directory or name."""
     for file in files:
         if not file:
-            raise ManifestError('"": is the name of no file; give a file with manifests, or - for standard input')
+            raise ManifestError('"": the file name is empty; pass a file with manifests, or - for standard input')
         if file == "-" or not Path(file).is_dir():
             yield file
             continue
         inside = sorted(str(path) for path in Path(file).iterdir() if path.suffix in SUFFIXES and path.is_file())
         if not inside:
-            raise ManifestError(f"{file}: has no files that end in {', '.join(SUFFIXES)}; give a file with manifests")
+            raise ManifestError(f"{file}: has no files that end in {', '.join(SUFFIXES)}; pass a file with manifests")
         yield from inside
 
 
@@ -147,7 +149,7 @@ def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
         return source, standard_input() if file == "-" else text_of(Path(file))
     except OSError as error:
         raise ManifestError(
-            f"{source}: cannot be read: {error.strerror}; give a file with {holding}, or - for standard input"
+            f"{source}: cannot be read: {error.strerror}; pass a file with {holding}, or - for standard input"
         ) from error
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
@@ -162,7 +164,7 @@ def text_of(file: Path) -> str:
 def standard_input() -> str:
     """Return standard input, decoded like a file. Raises ManifestError if it is closed."""
     if sys.stdin is None:
-        raise ManifestError("stdin: is closed; give a file")
+        raise ManifestError("stdin: is closed; pass a file")
     return _decode(sys.stdin.buffer.read()) if hasattr(sys.stdin, "buffer") else sys.stdin.read()
 
 
@@ -186,7 +188,7 @@ def documents_in(source: str, text: str) -> Iterator[Document]:
         line, problem = describe_yaml_error(text, error)
         raise ManifestError(f"{source}{f':{line}' if line else ''}: is not YAML: {problem}") from error
     except RecursionError as error:
-        raise ManifestError(f"{source}: is nested too deeply; no manifest is") from error
+        raise ManifestError(f"{source}: is nested too deeply to be a manifest") from error
     finally:
         if loader is not None:
             loader.dispose()
@@ -210,10 +212,10 @@ def _take(found: Manifests, document: Document) -> list[str]:
     """Add a valid document to `found`. Return its error messages, if any."""
     faults = faults_of(document)
     if faults is None:
-        found.notes.append(document.told("kind", "left out: only NodeWrights and their policies are simulated"))
+        found.notes.append(document.told("kind", "skipped: only NodeWrights and their policies are simulated"))
         return []
     if not faults and any((each.kind, each.name) == (document.kind, document.name) for each in found.documents):
-        faults = [Fault("metadata.name", document.name, "is there twice; give each object a name of its own")]
+        faults = [Fault("metadata.name", document.name, "is defined twice; give each object a unique name")]
     if faults:
         return [document.told(fault.path, str(fault)) for fault in faults]
     spec = document.fields.get("spec") or {}
@@ -237,7 +239,7 @@ def faults_of(document: Document) -> list[Fault] | None:
 
 
 def _as_written(document: Document, fault: Fault) -> Fault:
-    """Add what only the file shows: the spelling of a value that needs quotes, and invisible characters."""
+    """Add details from the file to an error: the original text of an unquoted value, and any invisible character."""
     written = document.written_at(fault.path)
     if written is not None and fault.message.startswith(needs_quotes(fault.value, "").removesuffix('""')):
         return Fault(fault.path, None, f"{written} {needs_quotes(fault.value, written)}")
@@ -255,7 +257,7 @@ def _faults_of(document: Document) -> list[Fault] | None:
     if group != keys.GROUP and (check is None or group != LEGACY_GROUP):
         return None if check is None else [Fault("apiVersion", api_version, _WRONG_VERSION)]
     if check is None:
-        return [Fault("kind", document.kind, f"is not known; write {' or '.join(_CHECKS)}")]
+        return [Fault("kind", document.kind, f"is not a known kind; use {' or '.join(_CHECKS)}")]
     if api_version != keys.API_VERSION:
         return [Fault("apiVersion", api_version, _WRONG_VERSION)]
     found = [
@@ -271,12 +273,14 @@ def _name_faults(document: Document) -> list[Fault]:
     metadata = document.fields.get("metadata") or {}
     name = metadata.get("name") if isinstance(metadata, dict) else metadata
     if not isinstance(metadata, dict) or not isinstance(name, str | None):
-        return []  # the check of the object's shape reports it
+        return []  # reported as a type error
     if not name:
         return [Fault("metadata.name", None, "is required")]
     if keys.is_dns_subdomain(name):
         return []
-    message = "is not a name of an object: lower-case letters, digits, `-` and `.`, first and last a letter or digit"
+    message = (
+        "is not a valid name; use lower-case letters, digits, `-` or `.`, and start and end with a letter or digit"
+    )
     return [Fault("metadata.name", name, message)]
 
 
@@ -286,8 +290,7 @@ def _metadata_faults(metadata: object) -> Iterator[Fault]:
     yield from label_faults(found.labels, "metadata.labels")
     for name in found.annotations:
         if not is_qualified_name(name.lower()):
-            message = "is not an annotation key: an optional DNS prefix and `/`, then at most 63 letters, digits, `-`, `_`, `.`"
-            yield Fault("metadata.annotations", name, message)
+            yield Fault("metadata.annotations", name, f"is not a valid annotation key; {KEY_SYNTAX}")
 
 
 # --- positions -------------------------------------------------------------------------------------------------------
@@ -328,7 +331,7 @@ def _child(node: yaml.Node, step: str) -> yaml.Node | None:
 
 
 def _key(node: yaml.Node, step: str) -> tuple[yaml.Node, yaml.Node] | None:
-    """Key and value of a mapping, or an item of a sequence twice."""
+    """Return the key node and value node at this step. For a sequence, both are the item."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             if isinstance(key, yaml.ScalarNode) and kubectl_yaml.key_of(key) == step:

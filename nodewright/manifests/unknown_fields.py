@@ -80,5 +80,5 @@ def _of_object(value: Mapping[str, Any], schema: Mapping[str, Any], path: str) -
 
 def _sentence(name: str, known: list[str]) -> str:
     meant = get_close_matches(name, known, n=1)
-    way_out = f"write {meant[0]}" if meant else f"there are {', '.join(known)}"
-    return f"is not a field; {way_out}"
+    way_out = f"did you mean {meant[0]}?" if meant else f"the valid fields are {', '.join(known)}"
+    return f"is not a known field; {way_out}"

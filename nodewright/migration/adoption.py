@@ -33,9 +33,11 @@ def adopt(
 ) -> NodePlan | None:
     """Return the copies that this node still lacks for these CRs, or None if it has them all.
 
-    `lasting` are the CRs that cannot uninstall anything. `adopted` are other CRs that were adopted earlier. The
-    `ignore` label was copied with those, so if it is missing now, a user removed it. The same holds for a CR in `crs`
-    that was deleted and recreated: the node has kept its state, and a current cordon is no longer the old operator's.
+    `lasting` are the CRs that cannot uninstall anything. `adopted` are other CRs that were adopted earlier.
+
+    The `ignore` label is copied only at the node's first adoption. If it is missing later, a user removed it.
+    A CR that was deleted and recreated gets no annotations or labels: the node has kept its state, and a current
+    cordon no longer belongs to the old operator.
     """
     meta = node.metadata
     known = _known(node, crs)
@@ -85,10 +87,10 @@ def is_new_to(node: Node, cr: str) -> bool:
 
 
 def is_given_back(node: Node, cr: str) -> bool:
-    """Whether a CR of that name was deleted, which keeps its version annotation (RTR-2) and removes its status.
+    """Whether a CR with this name was deleted. A deletion removes the status annotation but keeps the version (RTR-2).
 
-    If it uninstalled packages, the legacy keys are then out of date. A CR that exists and is waiting has both
-    annotations; it may have been created by hand beside its Skyhook and follow it only now.
+    If the deletion uninstalled packages, the legacy keys are out of date. A waiting CR has both annotations, for
+    example one that a user created next to its Skyhook and only later marked as its mirror.
     """
     annotations = node.metadata.annotations
     return keys.VERSION_PREFIX + cr in annotations and keys.STATUS_PREFIX + cr not in annotations

@@ -69,7 +69,7 @@ class Migration:
         return self._takeover.gate(meta, unseen=self._mirroring.unseen)
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Run the controller until it is cancelled."""
         self._mirroring.begin()
         self._takeover.begin()
         for each in self._kinds.policies.values():

@@ -30,8 +30,8 @@ def review_create(kind: str, name: str) -> Verdict:
     new = _new_kind(kind)
     return Verdict(
         warnings=(
-            f"{kind} of {legacy.API_VERSION} is deprecated and read-only from now on: it is mirrored to {new} {name} of "
-            f"{keys.API_VERSION}; create a {new} instead",
+            f"{kind} of {legacy.API_VERSION} is deprecated and read-only after creation: it is mirrored to "
+            f"{new} {name} of {keys.API_VERSION}; create a {new} instead",
         )
     )
 
@@ -55,8 +55,8 @@ def review_policy_delete(name: str, skyhooks: Iterable[tuple[str, str]]) -> Verd
         return _ALLOWED
     shown = ", ".join(users[:10])
     return Verdict(
-        refusal=f"{legacy.POLICY_KIND} {name} of {legacy.API_VERSION} is named by Skyhook {shown}; delete that first "
-        f"(the NodeWright of its name stays)"
+        refusal=f"{legacy.POLICY_KIND} {name} of {legacy.API_VERSION} is used by Skyhook {shown}; "
+        "delete each Skyhook first (its NodeWright is kept)"
     )
 
 
@@ -73,9 +73,10 @@ def _way_out(kind: str, name: str) -> str:
     )
     old_plural = legacy.SKYHOOK_PLURAL if kind == legacy.SKYHOOK_KIND else legacy.POLICY_PLURAL
     return (
-        f"Change {new} {name} instead (kubectl edit {plural}.{keys.GROUP} {name}); it follows the {kind} until that is "
-        f"deleted (kubectl delete {old_plural}.{legacy.GROUP} {name}), which leaves the {new} and its nodes as they are. "
-        f"If there is no {new} {name}, create it, with annotation {keys.MIRRORED_FROM}={name}"
+        f"Change {new} {name} instead (kubectl edit {plural}.{keys.GROUP} {name}). "
+        f"It mirrors the legacy {kind} until you delete that (kubectl delete {old_plural}.{legacy.GROUP} {name}), "
+        f"which does not affect the {new} or its nodes. "
+        f"If there is no {new} {name}, create it with the annotation {keys.MIRRORED_FROM}={name}"
     )
 
 

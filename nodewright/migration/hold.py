@@ -18,10 +18,8 @@ _NAMES_SHOWN: Final = 10
 _AT_REST: Final = frozenset({"", "complete", "paused", "disabled"})
 """The statuses in which the old operator has nothing in progress. Any other status counts as busy."""
 
-_READING = Reason(Code.LEGACY_HOLD, "the Skyhooks of this cluster are being read", "they have been read")
-ADOPTION = Reason(
-    Code.ADOPTION, "its nodes are being taken over from the old operator", "each node's keys have been copied"
-)
+_READING = Reason(Code.LEGACY_HOLD, "waiting for the list of Skyhooks", "the operator has listed them")
+ADOPTION = Reason(Code.ADOPTION, "adopting its nodes from the old operator", "the legacy state of each node is copied")
 """The reason that a mirrored NodeWright shows until its nodes are adopted."""
 
 
@@ -65,8 +63,8 @@ def reason(holding: tuple[Holder, ...]) -> Reason:
     shown = shortened([f"{each.name} ({each.status})" for each in holding], _NAMES_SHOWN)
     return Reason(
         Code.LEGACY_HOLD,
-        f"the old operator is at work on {_skyhooks(holding)} {shown}: no node is taken over",
-        "the old operator has finished, or, if it is stopped, each is deleted",
+        f"the old operator is still working on {_skyhooks(holding)} {shown}, so no node is adopted",
+        "the old operator finishes, or you delete each listed Skyhook if that operator is stopped",
     )
 
 
@@ -89,8 +87,8 @@ def gate(
     the error that blocks adoption. `late` are the nodes that the old operator prepared after adoption and that are not
     adopted yet.
 
-    A mirrored CR writes to no node until all its nodes are adopted, so a key that adoption finds absent was never set
-    (MIG-4). An adopted CR starts nothing while the old operator is working again after a rollback.
+    A mirrored CR writes to no node until all its nodes are adopted, so adoption can assume that a missing key was never
+    set (MIG-4). An adopted CR starts nothing while the old operator is working again after a rollback.
     """
     held = reason(holding) if holding else None if known else _READING
     mirrored = is_mirror(meta)

@@ -56,7 +56,7 @@ class LegacyObject(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def name(self) -> str:
-        """Its name."""
+        """The object's name."""
         return self.metadata.name
 
     @property
@@ -74,5 +74,5 @@ def is_mirror(meta: ObjectMeta) -> bool:
 
 
 def is_adopted(meta: ObjectMeta) -> bool:
-    """Whether the nodes of a mirrored CR were taken over (MIG-4)."""
+    """Whether the nodes of a mirrored CR are adopted (MIG-4)."""
     return bool(meta.annotations.get(keys.LEGACY_MIGRATED_AT))

@@ -23,7 +23,7 @@ Mirrored = NodeWrightObject | DeploymentPolicyObject
 
 @dataclass(frozen=True, slots=True)
 class Same:
-    """Nothing to do."""
+    """The mirror needs no change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """The mirror differs: `spec` is None when only annotations do; an annotation of None is removed."""
+    """The mirror needs an update. `spec` is None if only annotations differ. An annotation set to None is removed."""
 
     spec: Mapping[str, Any] | None = None
     annotations: Mapping[str, str | None] = field(default_factory=dict)
@@ -96,7 +96,7 @@ def mirror_skyhook(
     if isinstance(policy, str) and policy and policy not in policies:
         if policy in legacy_policies:
             return Waits(policy)
-        faults = [*faults, Fault("spec.deploymentPolicy", policy, "names no DeploymentPolicy; create it first")]
+        faults = [*faults, Fault("spec.deploymentPolicy", policy, "does not exist; create the DeploymentPolicy first")]
     if faults:
         return Refused(tuple(faults))
     return _write(keys.NODEWRIGHT_KIND, skyhook.name, spec, annotations, current)
@@ -121,13 +121,14 @@ def under_another_name(kind: str, name: str) -> str:
     if kind != legacy.SKYHOOK_KIND or not name_faults(name):
         return ""
     return (
-        f"No {keys.NODEWRIGHT_KIND} can have its name: create one of a shorter name, paused, say what its nodes have already (kubectl "
-        "nodewright update-state NAME PACKAGE VERSION config complete --add), then resume it and delete the Skyhook"
+        f"The name is too long for a {keys.NODEWRIGHT_KIND}. Create a paused one with a shorter name, and record the "
+        "installed packages (kubectl nodewright update-state NAME PACKAGE VERSION config complete --add). "
+        "Then resume it and delete the Skyhook"
     )
 
 
 def can_uninstall(raw: msgspec.Raw | bytes) -> bool:
-    """Whether a package of this spec can be uninstalled, so that a node may have had a package that it lacks now."""
+    """Whether any package in this spec has `uninstall.enabled`, and so may have been removed from a node."""
     packages = _object(raw).get("packages")
     found = packages.values() if isinstance(packages, dict) else ()
     return any(isinstance(each, dict) and _is_enabled(each.get("uninstall")) for each in found)

@@ -113,19 +113,21 @@ class Mirroring:
                 await self._let_go(resource, source, store)
             case mirror.Refused():
                 way_out = mirror.under_another_name(resource.kind, source.name) or (
-                    f"If it cannot be corrected any more, create that {new.kind} without these faults and with annotation "
-                    f"{keys.MIRRORED_FROM}={source.name}: it takes its place"
+                    f"If you can no longer edit this object, replace it: create a valid {new.kind} with the same name "
+                    f"and the annotation {keys.MIRRORED_FROM}={source.name}"
                 )
                 text = f"not mirrored to {new.kind} {source.name}: {outcome}. {way_out}"
                 self._say(resource, source, "MirrorRefused", text)
             case mirror.Foreign():
                 text = (
-                    f"not mirrored: {new.kind} {source.name} exists and is not its mirror; rename one of the two, or annotate "
-                    f"it with {keys.MIRRORED_FROM}={source.name} to let it follow this {resource.kind}"
+                    f"not mirrored: {new.kind} {source.name} already exists and is not a mirror; rename one of them, "
+                    f"or annotate it with {keys.MIRRORED_FROM}={source.name} to make it mirror this {resource.kind}"
                 )
                 self._say(resource, source, "MirrorBlocked", text)
             case mirror.Waits():
-                _log.debug("Skyhook %s waits for its policy %s", source.name, outcome.policy)
+                _log.debug(
+                    "Skyhook %s is waiting for its DeploymentPolicy %s to be mirrored", source.name, outcome.policy
+                )
                 return Result(requeue_after=_WAITS_AGAIN)  # a rejection of the policy triggers no event
             case mirror.Create() | mirror.Update():
                 return await self._write(outcome, source, current, resource, new, cache)
@@ -137,12 +139,12 @@ class Mirroring:
             await writes.remove_finalizer(self._client, store, source, resource)
         except (BadRequest, Forbidden, InternalError) as error:
             text = (
-                f"it is being deleted, and its finalizer {legacy.FINALIZER} could not be removed: {error.message}. If that is a "
-                "webhook of the old operator, delete the old webhook configurations"
+                f"the deletion is blocked because the finalizer {legacy.FINALIZER} could not be removed: "
+                f"{error.message}. If the old operator's webhook denied this, delete the old webhook configurations"
             )
             self._say(resource, source, "FinalizerNotRemoved", text)
             raise
-        _log.info("%s %s is deleted: the old finalizer was removed", resource.kind, source.name)
+        _log.info("removed the legacy finalizer from the deleted %s %s", resource.kind, source.name)
 
     async def _write(
         self,
@@ -160,14 +162,14 @@ class Mirroring:
             else:
                 assert current is not None
                 cache.observe(await writes.update_mirror(self._client, new, current, outcome))
-                _log.info("%s %s follows its %s", new.kind, source.name, resource.kind)
+                _log.info("updated %s %s to match its legacy %s", new.kind, source.name, resource.kind)
                 self._tell_change(outcome, current, resource, new)
         except (AlreadyExists, Absent):
             return Result(requeue_after=_SOON)  # the watch delivers the change
         except ApiError as error:
             if error.status not in (400, 403, 422) or await self._moved(error, current, new, source.name, cache):
                 raise
-            text = f"not mirrored to {new.kind} {source.name}, the API server refused: {error.message}"
+            text = f"not mirrored to {new.kind} {source.name}: the API server rejected it: {error.message}"
             self._say(resource, source, "MirrorRefused", text)
             key = (resource.kind, source.name)
             self._refusals[key] = self._refusals.get(key, 0) + 1
@@ -180,7 +182,7 @@ class Mirroring:
         meta = current.metadata
         what = ", ".join([*(["spec"] if done.spec is not None else []), *sorted(done.annotations)])
         note = (
-            f"{what}: made equal to {resource.kind} {meta.name}, which it follows until that is deleted "
+            f"{what}: updated to match legacy {resource.kind} {meta.name}; to stop mirroring, delete the legacy object "
             f"(kubectl delete {resource.plural}.{resource.group} {meta.name})"
         )
         about = ObjectReference(api_version=new.api_version, kind=new.kind, name=meta.name, uid=meta.uid)

@@ -32,6 +32,7 @@ from nodewright.model.migration_hold import MigrationHold
 from nodewright.model.node_plan import NodePlan
 from nodewright.model.objects import Node, NodeWrightObject, ObjectMeta
 from nodewright.model.times import rfc3339
+from nodewright.words import counted
 
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
@@ -56,7 +57,7 @@ class _Setback:
         self.tries += 1
         delay = _RETRY.after(self.tries)
         if text != self.text:
-            _log.warning("taking nodes over from the old operator goes on in %.0f s: %s", delay, text)
+            _log.warning("migration from the old operator will be retried in %.0f s: %s", delay, text)
             self.text = text
             self._tell()
         return Result(requeue_after=delay)
@@ -67,7 +68,7 @@ class _Setback:
 
 
 class Takeover:
-    """Adoption and prune of all mirrored CRs."""
+    """Adopts the nodes of all mirrored CRs, and later removes the legacy keys."""
 
     def __init__(
         self,
@@ -161,7 +162,7 @@ class Takeover:
         waits.append(await self._adopt_late(late) if late else await self._prune(mirrors))
         return _soonest(waits)
 
-    # --- hold ---------------------------------------------------------------------------------------------------------------
+    # --- hold ---------------------------------------------------------------------------------------------------------
 
     def _tell_hold(self, holding: tuple[Holder, ...]) -> None:
         """Log each change of the hold, and emit events on blocking Skyhooks and held NodeWrights (MIG-3)."""
@@ -169,7 +170,7 @@ class Takeover:
             if holding:
                 _log.info("%s; until %s", hold.reason(holding).text, hold.reason(holding).release)
             else:
-                _log.info("the old operator has nothing under way any more: nodes are taken over")
+                _log.info("the old operator has no work in progress; adopting its nodes")
             self._plan_all_again()
         before, self._holding = {each.name for each in self._holding}, holding
         if not holding:
@@ -180,8 +181,8 @@ class Takeover:
             source = self._kinds.skyhooks.get(each.name)
             if source is not None and each.name not in before:
                 note = (
-                    f"its status is {each.status}: NodeWright takes over no node until it is complete; if its operator is stopped, "
-                    "delete it, and its NodeWright goes on"
+                    f"this Skyhook is {each.status}, so NodeWright adopts no node until it is complete; "
+                    "if the old operator is stopped, delete the Skyhook to let its NodeWright continue"
                 )
                 self._event(legacy_reference(SKYHOOK, source), note)
         for cr in self._view.nodewrights.values():
@@ -196,7 +197,7 @@ class Takeover:
         for each in self._view.nodewrights.values():
             self._view.plan_again(each.metadata.name, trigger="legacy")
 
-    # --- adoption -----------------------------------------------------------------------------------------------------------
+    # --- adoption -----------------------------------------------------------------------------------------------------
 
     async def _adopt(self, new: list[NodeWrightObject], adopted: frozenset[str]) -> Result:
         """Copy the missing keys to all nodes, then label the ConfigMaps, then stamp the CRs, which unblocks them."""
@@ -212,7 +213,7 @@ class Takeover:
 
         left = await self._write_nodes(change, self._adoption)
         if left is not None:
-            # LIF-4: a node that cannot be written blocks only the CRs that it has keys of.
+            # LIF-4: a node that cannot be updated blocks only the CRs that have keys on it.
             new = [each for each in new if self._adoption.text and self._has_all(each.metadata.name, change)]
             if not new:
                 return left
@@ -221,7 +222,7 @@ class Takeover:
             kept |= await writes.label_config_maps(self._client, self._view.namespace, names)
             kept |= await self._at_work(names)
         except (ApiError, TransportError) as error:
-            text = f"the old operator's ConfigMaps could not be labelled, or its pods not read: {error}"
+            text = f"could not label the old operator's ConfigMaps or list its pods: {error}"
             return self._adoption.again(text)
         for each in new:
             name = each.metadata.name
@@ -232,7 +233,7 @@ class Takeover:
             except ApiError as error:
                 kept[name] = f"NodeWright {name}: {error.message}"
                 continue
-            _log.info("NodeWright %s was taken over from the old operator", name, extra={"cr": name})
+            _log.info("adopted the nodes of NodeWright %s from the old operator", name, extra={"cr": name})
         if left is not None:
             return left
         if kept:
@@ -282,7 +283,7 @@ class Takeover:
             kept = await writes.label_config_maps(self._client, self._view.namespace, crs)
             kept |= await self._at_work(crs)
         except (ApiError, TransportError) as error:
-            text = f"the old operator's ConfigMaps could not be labelled, or its pods not read: {error}"
+            text = f"could not label the old operator's ConfigMaps or list its pods: {error}"
             return self._cleanup.again(text)
         crs -= kept.keys()
         if not crs:
@@ -296,14 +297,14 @@ class Takeover:
         for name in sorted(crs):
             if not self._latecomers.of(name):
                 self._stamped_anew.discard(name)
-                _log.info("new nodes of NodeWright %s were taken over from the old operator", name, extra={"cr": name})
+                _log.info("adopted new nodes of NodeWright %s from the old operator", name, extra={"cr": name})
                 self._view.plan_again(name, trigger="legacy")
         return left or Result(requeue_after=_AT_ONCE)
 
     def _has_all(self, cr: str, change: Callable[[Node, frozenset[str]], NodePlan | None]) -> bool:
         return all(change(node, frozenset({cr})) is None for node in self._view.nodes.values())
 
-    # --- prune --------------------------------------------------------------------------------------------------------------
+    # --- prune --------------------------------------------------------------------------------------------------------
 
     async def _prune(self, mirrors: list[NodeWrightObject]) -> Result:
         now = self._clock.now().timestamp()
@@ -329,7 +330,7 @@ class Takeover:
         return Result(requeue_after=min(*later, _LONGEST_WAIT)) if later else Result()
 
     def _gone(self) -> frozenset[str]:
-        """Return the CRs that have legacy keys on nodes but neither a Skyhook nor a NodeWright, and so no rollback."""
+        """Return the CRs that have legacy keys on nodes but no Skyhook or NodeWright. They cannot be rolled back."""
         found = frozenset(cr for node in self._view.nodes.values() for cr in given_back(node))
         return frozenset(
             cr for cr in found if self._view.nodewrights.get(cr) is None and self._kinds.skyhooks.get(cr) is None
@@ -341,13 +342,13 @@ class Takeover:
             refused = await writes.delete_old_pods(self._client, fresh)
             refused |= await writes.remove_old_labels(self._client, self._view.namespace, fresh)
         except (ApiError, TransportError) as error:
-            return [self._cleanup.again(f"old pods and labels could not be removed: {error}")]
+            return [self._cleanup.again(f"could not remove the legacy pods and labels: {error}")]
         self._pruned |= fresh - refused.keys()
         for name in sorted(fresh - refused.keys()):
-            _log.info("the old operator's copies of NodeWright %s are removed", name, extra={"cr": name})
-        return [self._cleanup.again(f"not removed: {refused[min(refused)]}")] if refused else []
+            _log.info("removed the legacy pods and labels of NodeWright %s", name, extra={"cr": name})
+        return [self._cleanup.again(f"could not clean up {refused[min(refused)]}")] if refused else []
 
-    # --- nodes --------------------------------------------------------------------------------------------------------------
+    # --- nodes --------------------------------------------------------------------------------------------------------
 
     async def _write_nodes(self, change: Change, setback: _Setback) -> Result | None:
         """Apply `change` to each node. Return None if there is nothing to write, otherwise when to reconcile again."""
@@ -363,7 +364,7 @@ class Takeover:
         refusals = await self._write_all([*plans[offset:], *plans[:offset]][:NODES_A_PASS])
         if refusals and len(refusals) == min(len(plans), NODES_A_PASS):
             name, text = next(iter(sorted(refusals.items())))
-            return setback.again(f"{len(refusals)} nodes were not written, node {name}: {text}")
+            return setback.again(f"could not update {counted(len(refusals), 'node')}; node {name}: {text}")
         return Result(requeue_after=_AT_ONCE)
 
     async def _write_all(self, plans: Collection[NodePlan]) -> dict[str, str]:

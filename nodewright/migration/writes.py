@@ -86,7 +86,7 @@ class OldPod:
     @property
     def why(self) -> str:
         """The message that tells users which pod blocks adoption and how to resolve it."""
-        return f"pod {self.namespace}/{self.name} still runs on node {self.node}; it ends first, or delete it"
+        return f"pod {self.namespace}/{self.name} is still running on node {self.node}; wait for it or delete it"
 
 
 class _PageMeta(msgspec.Struct, frozen=True, rename={"continue_": "continue"}):
@@ -132,7 +132,7 @@ async def update_mirror(client: Client, resource: Resource, current: Mirrored, u
 
 
 async def claim(client: Client, cr: NodeWrightObject) -> bytes:
-    """Add our finalizer, so that the CR outlives what is written to nodes for it (CHG-11)."""
+    """Add our finalizer, so that the CR is not deleted before its keys are removed from the nodes (CHG-11)."""
     meta = cr.metadata
     body = [
         _test("/metadata/uid", meta.uid),
@@ -228,7 +228,7 @@ async def _relabel(
     try:
         await client.patch(_CONFIG_MAP, found.name, body, PatchType.MERGE, namespace=found.namespace)
     except (Absent, Conflict) as error:
-        _log.debug("ConfigMap %s went or changed meanwhile: %s", found.name, error)
+        _log.debug("ConfigMap %s was deleted or changed concurrently: %s", found.name, error)
     except REFUSALS as error:
         refused.setdefault(cr, f"ConfigMap {found.name}: {error.message}")
 

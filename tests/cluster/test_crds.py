@@ -133,7 +133,7 @@ def test_unknown_fields_are_pruned_but_a_package_name_is_kept_for_admission_to_r
         ({"interruptionBudget": {"percent": 101}}, "spec.interruptionBudget.percent"),
         (
             {"interruptionBudget": {"percent": 1, "count": 1}},
-            "spec.interruptionBudget: Invalid value: has both percent and count; keep one of the two",
+            "spec.interruptionBudget: Invalid value: has both percent and count; set only one",
         ),
         ({"drainConfig": {"timeout": "-1s"}}, "spec.drainConfig.timeout"),
         ({"drainConfig": {"gracePeriod": "soon"}}, "spec.drainConfig.gracePeriod"),

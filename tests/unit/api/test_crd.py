@@ -74,7 +74,7 @@ def test_check_tells_a_file_that_differs_and_writing_mends_it(
     """CON-2."""
     arguments = ["--directory", str(tmp_path)]
     assert main([*arguments, "--check"]) == 1
-    assert capsys.readouterr().err.count("is not what the models say") == 5
+    assert capsys.readouterr().err.count("is out of date") == 5
     assert main(arguments) == 0
     assert main([*arguments, "--check"]) == 0
 

@@ -193,7 +193,7 @@ def test_every_misshapen_value_is_told_with_its_path_and_value() -> None:
 def test_a_fault_reads_as_path_value_and_way_out() -> None:
     faults = parse_nodewright({"spec": {"priority": "high"}})
     assert isinstance(faults, list)
-    assert str(faults[0]) == "spec.priority: 'high' is misshapen: input should be a valid integer"
+    assert str(faults[0]) == "spec.priority: 'high' must be an integer"
 
 
 @pytest.mark.parametrize("raw", [b"", b"{", b"\xff", b"[]", "3", {"spec": []}])
@@ -338,5 +338,5 @@ def test_a_label_without_a_value_is_a_fault_and_no_selector_of_everything() -> N
     found = parse_nodewright_spec(spec)
     assert isinstance(found, list)
     assert [str(fault) for fault in found] == [
-        'spec.nodeSelectors.matchLabels[worker]: has no value; write "" for the empty one'
+        'spec.nodeSelectors.matchLabels[worker]: has no value; write "" for an empty value'
     ]

@@ -54,7 +54,7 @@ def test_settings_that_do_not_go_together(spec: dict[str, Any], path: str) -> No
 
 def test_a_budget_without_a_number() -> None:
     """`count:` with nothing behind it is dropped by the API server, and then nothing limits the rollout (ROL-5)."""
-    assert "every selected node is worked on at once" in one(warned({"interruptionBudget": {}}))
+    assert "all selected nodes start at the same time" in one(warned({"interruptionBudget": {}}))
     assert warned({"interruptionBudget": {"count": 0}}) == warned({"interruptionBudget": {"percent": 100}}) == []
     assert warned({}) == warned({"interruptionBudget": {}, "deploymentPolicy": "slow"}) == []
 
@@ -119,13 +119,13 @@ def test_build_metadata_needs_a_digest() -> None:
 @pytest.mark.parametrize(
     ("labels", "annotations", "said"),
     [
-        ({PREFIX + "pause": "true"}, {}, "annotate: nodewright.nvidia.com/pause=true"),
-        ({PREFIX + "disable": "true"}, {}, "annotate: nodewright.nvidia.com/disable=true"),
-        ({PREFIX + "ignore": "true"}, {}, "label of a Node"),
-        ({}, {PREFIX + "ignore": "true"}, "label of a Node"),
+        ({PREFIX + "pause": "true"}, {}, "use the annotation nodewright.nvidia.com/pause=true"),
+        ({PREFIX + "disable": "true"}, {}, "use the annotation nodewright.nvidia.com/disable=true"),
+        ({PREFIX + "ignore": "true"}, {}, "is a Node label"),
+        ({}, {PREFIX + "ignore": "true"}, "is a Node label"),
         ({}, {"skyhook.nvidia.com/pause": "true"}, "legacy prefix"),
-        ({}, {PREFIX + "pause": "yes"}, 'only "true" and "false"'),
-        ({}, {PREFIX + "disable": "True"}, 'only "true" and "false"'),
+        ({}, {PREFIX + "pause": "yes"}, 'must be "true" or "false"'),
+        ({}, {PREFIX + "disable": "True"}, 'must be "true" or "false"'),
     ],
 )
 def test_switches_that_have_no_effect(labels: dict[str, str], annotations: dict[str, str], said: str) -> None:
@@ -185,7 +185,7 @@ def test_an_interrupt_without_budget_or_policy(interrupt: dict[str, Any]) -> Non
     """SAF-4: an empty budget gets one warning, not two."""
     spec = {"packages": {"tuning": {"version": "1.0.0", "image": "r/i", **interrupt}}}
     assert "package tuning drains and interrupts all selected nodes" in one(warned(spec))
-    assert "limits nothing" in one(warned({**spec, "interruptionBudget": {}}))
+    assert "sets no limit" in one(warned({**spec, "interruptionBudget": {}}))
     assert warned({**spec, **BUDGET}) == warned({**spec, "deploymentPolicy": "slow"}) == []
 
 

@@ -50,7 +50,7 @@ def linted(file: Path, text: str, capsys: pytest.CaptureFixture[str], **options:
 def test_an_empty_name_is_no_file(capsys: pytest.CaptureFixture[str]) -> None:
     """CLI-9: `lint "$FILE"` with the variable unset looked into the current directory, and passed"""
     assert lint.run([""], output="text", verbose=False) == 1
-    assert "is the name of no file" in capsys.readouterr().out
+    assert "the file name is empty" in capsys.readouterr().out
 
 
 def test_the_samples_have_neither_faults_nor_warnings_also_together(capsys: pytest.CaptureFixture[str]) -> None:
@@ -68,7 +68,9 @@ def test_every_fault_of_every_document_is_told_with_line_and_column(
     assert lines[1].startswith(f"{file}:9:7: error: NodeWright other: spec.packages[tuning].image: ")
     assert lines[2].startswith(f"{file}:24:3: error: NodeWright demo: metadata.name: ")
     assert f"is there twice; the first is at {file}:11" in lines[2]
-    assert lines[3].startswith(f"{file}:26:3: error: NodeWright demo: spec.package: is not a field; write packages")
+    assert (
+        lines[3] == f"{file}:26:3: error: NodeWright demo: spec.package: is not a known field; did you mean packages?"
+    )
     assert len(lines) == 4
 
 
@@ -78,7 +80,7 @@ def test_a_warning_is_no_fault(file: Path, capsys: pytest.CaptureFixture[str]) -
     assert code == 0
     assert lines == [
         f"{file}:8:15: warning: DeploymentPolicy slow: spec.default.strategy.fixed.failureThreshold: "
-        "1 stops the compartment only until 50 percent of it are complete (safetyLimit)"
+        "1 no longer stops the compartment once its progress reaches 50 percent (safetyLimit)"
     ]
 
 
@@ -152,7 +154,7 @@ def test_a_name_that_no_object_can_have_is_a_fault(file: Path, capsys: pytest.Ca
         '{"apiVersion": "nodewright.nvidia.com/v1alpha1", "kind": "NodeWright", "metadata": {"name": "A_b"}}', "utf-8"
     )
     assert lint.run([str(file)], output="text", verbose=False) == 1
-    assert "metadata.name: 'A_b' is not a name of an object" in capsys.readouterr().out
+    assert "metadata.name: 'A_b' is not a valid name" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
@@ -209,7 +211,7 @@ def test_an_object_of_an_unknown_kind_is_not_warned_about_as_if_it_were_a_policy
     """CLI-9, ADM-21a"""
     code, lines = linted(file, GOOD.replace("NodeWright", "Nodewright"), capsys)
     assert (code, len(lines)) == (1, 1)
-    assert "kind: 'Nodewright' is not known" in lines[0]
+    assert "kind: 'Nodewright' is not a known kind" in lines[0]
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="there is no device that is always full")

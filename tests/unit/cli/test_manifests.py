@@ -98,17 +98,17 @@ def test_a_list_is_taken_apart(file: Path) -> None:
 
 def test_other_kinds_are_left_out_and_said(file: Path) -> None:
     file.write_text(f"{GOOD}---\napiVersion: v1\nkind: Namespace\nmetadata: {{name: x}}\n", encoding="utf-8")
-    assert "Namespace x: left out" in read_manifests([str(file)]).notes[0]
+    assert "Namespace x: skipped" in read_manifests([str(file)]).notes[0]
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         (POLICY, "there is no NodeWright"),
-        (GOOD.replace("nodewright.nvidia.com/", "skyhook.nvidia.com/"), "write nodewright.nvidia.com/v1alpha1"),
-        (GOOD.replace("v1alpha1", "v2"), "write nodewright.nvidia.com/v1alpha1"),
+        (GOOD.replace("nodewright.nvidia.com/", "skyhook.nvidia.com/"), "use nodewright.nvidia.com/v1alpha1"),
+        (GOOD.replace("v1alpha1", "v2"), "use nodewright.nvidia.com/v1alpha1"),
         (GOOD.replace("  name: demo", "  labels: {}"), "metadata.name: is required"),
-        (f"{GOOD}---\n{GOOD}", "is there twice"),
+        (f"{GOOD}---\n{GOOD}", "is defined twice"),
         ("- 1\n", "is not an object"),
     ],
 )
@@ -120,12 +120,13 @@ def test_what_cannot_be_simulated_is_refused(file: Path, text: str, said: str) -
     ("text", "said"),
     [
         (GOOD.replace("packages:", "interruptionBudgets: {count: 1}\n  packages:"),
-         ":6: NodeWright demo: spec.interruptionBudgets: is not a field; write interruptionBudget"),
+         ":6: NodeWright demo: spec.interruptionBudgets: is not a known field; did you mean interruptionBudget"),
         (GOOD + "      verson: 1.2.3\n",
-         ":10: NodeWright demo: spec.packages[tuning].verson: is not a field; write version"),
-        (GOOD.replace("spec:", "  lables: {}\nspec:"), "metadata.lables: is not a field; write labels"),
-        (POLICY.replace("count", "zzz") + "---\n" + GOOD, "spec.default.budget.zzz: is not a field; there are "),
-        (GOOD + "      image: other\n", ":10: is not YAML: 'image' is there twice in the same object"),
+         ":10: NodeWright demo: spec.packages[tuning].verson: is not a known field; did you mean version"),
+        (GOOD.replace("spec:", "  lables: {}\nspec:"), "metadata.lables: is not a known field; did you mean labels"),
+        (POLICY.replace("count", "zzz") + "---\n" + GOOD,
+         "spec.default.budget.zzz: is not a known field; the valid fields are "),
+        (GOOD + "      image: other\n", ":10: is not YAML: duplicate key 'image'"),
         ("a\0b: 1\n", "is not YAML: special characters are not allowed"),
     ],
 )  # fmt: skip
@@ -273,12 +274,12 @@ def test_aliases_that_blow_up_are_refused_at_once(file: Path) -> None:
     """CLI-13, M5: nine levels of nine."""
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]" for n in range(1, 9)]
-    assert "aliases stand for more than" in faults(file, "\n".join(lines))
+    assert "aliases expand to more than" in faults(file, "\n".join(lines))
 
 
 def test_an_anchor_that_holds_itself_is_refused(file: Path) -> None:
     """CLI-13."""
-    assert "holds itself" in faults(file, "a: &a [*a]")
+    assert "contains itself" in faults(file, "a: &a [*a]")
 
 
 def test_a_merged_key_may_be_given_again(file: Path) -> None:

@@ -65,7 +65,7 @@ def test_a_name_that_no_nodewright_can_have_gets_another_way_out() -> None:
     """MIG-1a, MIG-2, CON-9: there is no NodeWright to be changed instead, nor can there be one."""
     old = {"metadata": {"name": "x" * 51}, "spec": {}}
     refusal = review_update("Skyhook", old, {**old, "spec": {"priority": 1}}).refusal
-    assert "of a shorter name" in refusal
+    assert "with a shorter name" in refusal
     assert "mirrored-from" not in refusal
 
 

@@ -34,7 +34,7 @@ def test_the_reason_names_who_holds_and_what_releases_it() -> None:
     text = reason(many).text
     assert "s00 (blocked)" in text
     assert "and 2 more" in text
-    assert "deleted" in reason(many).release
+    assert "you delete each listed Skyhook" in reason(many).release
     assert "paused" not in reason(many).release
 
 

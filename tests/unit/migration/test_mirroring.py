@@ -88,7 +88,7 @@ async def test_a_skyhook_whose_name_is_too_long_is_told_to_come_under_another_on
     await world.mirroring.skyhook(name)
     ((_, note),) = world.events.told
     assert "longer than 50 characters" in note
-    assert "of a shorter name" in note
+    assert "with a shorter name" in note
     assert f"{NEW}/mirrored-from" not in note
 
 

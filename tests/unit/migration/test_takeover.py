@@ -564,7 +564,7 @@ async def test_a_stage_of_the_old_operator_that_still_runs_ends_before_its_nodew
     assert stamp in api.objects["nodewrights", "other"]["metadata"]["annotations"]
     gate = life.takeover.gate(life.stores.nodewrights.get("fleet").metadata)  # type: ignore[union-attr]
     assert gate.untouched is not None
-    assert "pod skyhook/at-work still runs on node applying" in gate.untouched.text
+    assert "pod skyhook/at-work is still running on node applying" in gate.untouched.text
     dead = copy.deepcopy(api)
     dead.objects["nodes", "applying"]["status"]["conditions"][0]["status"] = "Unknown"
     assert await Life(dead).run() == 3600.0, "its kubelet is silent, and may be so for ever"

@@ -65,7 +65,7 @@ def test_a_cluster_without_pods_is_a_note(text):
     [
         ("items:\n- kind:\u00a0Node\n  metadata: {}\n", r"line 2: column 8 has U\+00A0 \(no-break space\)"),
         ("a: " + "[" * 1_500, "nested too deeply"),
-        ("a: &a [*a]", "holds itself"),
+        ("a: &a [*a]", "contains itself"),
         ("NAME STATUS\nnode-1 Ready\n", "is not a list of Nodes"),
         ("\n", "is empty, so the command that wrote it may have failed"),
     ],

@@ -44,11 +44,11 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: How many nodes the fleet can spare for disruptive work, and when.
+        description: A MaintenancePolicy limits how many nodes may be disrupted, and when.
         properties:
           apiVersion:
             type: string
-            description: Version of this representation.
+            description: API version of the object.
           kind:
             type: string
             description: Kind of the object.
@@ -58,27 +58,27 @@ spec:
               name:
                 type: string
           spec:
-            description: Limits that bind every NodeWright on the selected nodes.
+            description: Limits that apply to every NodeWright on the selected nodes.
             type: object
             properties:
               nodeSelector:
-                description: Nodes that the policy protects; unset means all nodes.
+                description: Selects the nodes that the policy applies to. Defaults to all nodes.
                 type: object
                 properties:
                   matchLabels:
-                    description: Labels that must be there with these values.
+                    description: Labels that an object must have, with these values.
                     type: object
                     additionalProperties:
                       type: string
                       nullable: true
                   matchExpressions:
-                    description: Expressions that must all hold.
+                    description: Expressions that must all match.
                     type: array
                     items:
                       type: object
                       properties:
                         key:
-                          description: Label key that the expression is about.
+                          description: Label key that the expression applies to.
                           type: string
                         operator:
                           description: In, NotIn, Exists or DoesNotExist.
@@ -100,31 +100,31 @@ spec:
                     x-kubernetes-list-type: atomic
                 x-kubernetes-map-type: atomic
               maxUnavailable:
-                description: Nodes that may be unavailable, for any reason; unset means no limit.
+                description: How many nodes may be unavailable, for any reason. No limit if unset.
                 type: object
                 properties:
                   percent:
-                    description: Share of the selected nodes, rounded down, at least one.
+                    description: Percentage of the selected nodes. It is rounded down, but allows at least one node.
                     type: integer
                     minimum: 1
                     maximum: 100
                   count:
-                    description: Number of nodes; 0 admits no available node.
+                    description: Number of nodes. With 0, no available node may be disrupted.
                     type: integer
                     minimum: 0
                 x-kubernetes-validations:
                 - rule: has(self.percent) != has(self.count)
                   message: needs exactly one of percent and count
               topology:
-                description: Limits work to some racks or zones at a time.
+                description: Limits how many domains, such as racks or zones, are in progress at a time.
                 type: object
                 properties:
                   key:
-                    description: Label key. Nodes with the same value are a domain; a node without it is a domain of its own.
+                    description: Label key. Nodes with the same value form a domain. A node without the label is its own domain.
                     type: string
                     minLength: 1
                   maxDomains:
-                    description: Domains that may be worked on at the same time.
+                    description: How many domains may be in progress at a time.
                     type: integer
                     minimum: 1
                     default: 1
@@ -139,13 +139,13 @@ spec:
                 type: string
                 default: UTC
               windows:
-                description: When disruptive work may start; unset means at any time.
+                description: When disruptive work may start. If unset, it may start at any time.
                 type: array
                 items:
                   type: object
                   properties:
                     days:
-                      description: Days on which the window opens; unset means every day.
+                      description: Days on which the window opens. Defaults to every day.
                       type: array
                       items:
                         type: string
@@ -159,18 +159,18 @@ spec:
                         - Sun
                       x-kubernetes-list-type: atomic
                     start:
-                      description: Local time at which it opens, as HH:MM.
+                      description: Local time at which the window opens, as HH:MM.
                       type: string
                       pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
                     duration:
-                      description: Elapsed time for which it stays open, 1m to 168h.
+                      description: How long the window stays open, in elapsed time, from 1m to 168h.
                       type: string
                   required:
                   - start
                   - duration
                 x-kubernetes-list-type: atomic
               minRemaining:
-                description: No node is admitted when less than this is left of the window.
+                description: No node starts if less than this time remains in the window.
                 anyOf:
                 - type: integer
                 - type: string
@@ -183,15 +183,15 @@ spec:
                   type: object
                   properties:
                     name:
-                      description: Name that conditions show.
+                      description: Name of the freeze, shown in conditions.
                       type: string
                       minLength: 1
                     from:
-                      description: When it begins, in RFC 3339.
+                      description: When the freeze begins, in RFC 3339 format.
                       type: string
                       format: date-time
                     until:
-                      description: When it ends, in RFC 3339; unset means when it is removed.
+                      description: When the freeze ends, in RFC 3339 format. If unset, it lasts until it is removed.
                       type: string
                       format: date-time
                   required:
@@ -200,23 +200,23 @@ spec:
                 x-kubernetes-list-type: atomic
             default: {}
           status:
-            description: What the operator reports; editing it has no effect.
+            description: The status that the operator reports. Editing it has no effect.
             type: object
             properties:
               observedGeneration:
-                description: Generation of the spec that the status is about.
+                description: Generation of the spec that this status describes.
                 type: integer
               matchedNodes:
-                description: Nodes that the policy selects, without new nodes.
+                description: Number of nodes that the policy selects, excluding new nodes.
                 type: integer
               unavailableNodes:
-                description: Those that are claimed, unschedulable or not Ready.
+                description: Number of matched nodes that are claimed by a rollout, unschedulable or not Ready.
                 type: integer
               room:
-                description: Further nodes that may become unavailable; absent without maxUnavailable.
+                description: How many more nodes may become unavailable. Absent if maxUnavailable is unset.
                 type: integer
               openDomains:
-                description: Domains that have a claimed node.
+                description: Domains in which a rollout has claimed a node.
                 type: array
                 items:
                   type: string
@@ -225,32 +225,32 @@ spec:
                 description: Whether windows and freezes allow work now.
                 type: boolean
               nextChange:
-                description: When `open` changes next, in RFC 3339; absent if it does not.
+                description: When `open` changes next, in RFC 3339 format. Absent if no change is scheduled.
                 type: string
               conditions:
-                description: Conditions by type.
+                description: The policy's conditions.
                 type: array
                 items:
                   type: object
                   properties:
                     type:
-                      description: Type, unique in the list.
+                      description: Type of the condition. Unique in the list.
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: One word for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: Human-readable details.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
                       type: string
                       format: date-time
                     observedGeneration:
-                      description: Generation of the spec it was computed for.
+                      description: Generation of the spec that the condition describes.
                       type: integer
                   required:
                   - type
