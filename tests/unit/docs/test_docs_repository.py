@@ -14,7 +14,7 @@ from controller_runtime.testing.rules import MATCH_KEYS, Kind, parse_rule
 from nodewright.api.maintenance_validation import check_maintenance_policy
 from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.cli.main import application
-from tests.unit.docs.pages import PAGES, ROOT, blocks, commands, page, rows, words
+from tests.unit.docs.pages import DESIGN_NOTES, PAGES, ROOT, blocks, commands, page, rows, words
 
 _CHECKS = {
     "NodeWright": check_nodewright,
@@ -88,12 +88,12 @@ def test_every_picture_is_shown_and_told_in_words_and_none_is_large() -> None:
     assert [name for name, size in there.items() if size > 200_000] == []
 
 
-@pytest.mark.parametrize("path", PAGES, ids=lambda path: path.name)
+@pytest.mark.parametrize("path", [*PAGES, *DESIGN_NOTES], ids=lambda path: path.name)
 def test_every_file_that_is_named_is_there(path: Path) -> None:
     text = path.read_text(encoding="utf-8")
     parts = [part for each in commands(text) for part in each.split()]
     named = {part.rstrip(".,") for part in parts if part.startswith(_TOP) and part not in _OBJECTS}
-    assert [each for each in sorted(named) if not (ROOT / each).exists()] == []
+    assert [each for each in sorted(named) if not (any(ROOT.glob(each)) or (ROOT / f"{each}.py").exists())] == []
 
 
 def test_what_to_read_first_is_in_its_package() -> None:
@@ -121,13 +121,13 @@ def test_every_session_target_module_and_command_that_is_named_exists() -> None:
     known = {"nox -s": sessions(), "make": targets, "nodewright": subcommands}
     named: dict[str, set[str]] = {start: set() for start in known}
     modules: set[str] = set()
-    for path in PAGES:
+    for path in (*PAGES, *DESIGN_NOTES):
         for command in commands(path.read_text(encoding="utf-8")):
             if command.startswith(("kubectl", "helm")) and "|" not in command:
                 continue
             for start, names in named.items():
                 names.update(re.findall(rf"(?:^|[ /]){start} ([a-z][-a-z0-9]*)", command))
-            modules.update(re.findall(r"python -m ([\w.]+)", command))
+            modules.update(re.findall(r"python -m ([a-z_.]+)(?![\w.])", command))
     for start, names in named.items():
         assert names, f"nothing is said of {start}"
         assert names <= known[start], start
