@@ -45,7 +45,9 @@ def environment_faults(entries: Sequence[Mapping[str, Any]], path: str) -> Itera
     for index, variable in enumerate(entries):
         where = child(path, index)
         name = variable.get("name")
-        if not isinstance(name, str) or not name:
+        if not isinstance(name, str | None):
+            yield Fault(child(where, "name"), name, "must be a string; put it in quotes")
+        elif not name:
             yield Fault(child(where, "name"), name, "is required")
         elif _NAME.fullmatch(name) is None:
             yield Fault(child(where, "name"), name, "must be printable ASCII without `=`")
@@ -104,6 +106,7 @@ def _resource_faults(reference: Mapping[str, Any], path: str) -> Iterator[Fault]
     resource = str(reference.get("resource", ""))
     if _RESOURCE.fullmatch(resource) is None:
         yield Fault(child(path, "resource"), resource or None, "must be a resource like limits.cpu or requests.memory")
+        return  # the valid divisors depend on the resource
     divisor, of_cpu = reference.get("divisor"), resource.endswith(".cpu")
     if divisor is not None and not _is_divisor(divisor, of_cpu=of_cpu):
         taken = "1 or 1m" if of_cpu else "1 or a single unit, such as 1M or 1Mi"

@@ -18,7 +18,8 @@ def dependency_faults(packages: Mapping[str, Package]) -> Iterator[Fault]:
             if not version:
                 yield Fault(where, version, "must be a version: write the dependency as name: version")
             if wanted not in packages:
-                yield Fault(where, version, f"depends on {wanted}, which is not a package of this NodeWright")
+                message = f"depends on {wanted}, which is not a package of this NodeWright"
+                yield Fault(where, version, message, reads=(entry("spec.packages", wanted),))
             elif version and packages[wanted].version and version != packages[wanted].version:
                 yield Fault(where, version, f"does not match the version of {wanted} ({packages[wanted].version})")
     for cycle in find_cycles(packages):

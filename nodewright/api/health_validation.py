@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterator
 from typing import Final
 
+from nodewright.api.durations import DurationError, parse_duration
 from nodewright.api.health import DEFAULT_STABLE_FOR, DEFAULT_TIMEOUT, Check, Health
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.selectors import selector_faults
@@ -25,10 +26,11 @@ def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
             yield Fault(child(path, "name"), check.name, "is already used by another check; use a unique name")
         names.add(check.name)
         yield from _check_faults(check, path, hooks)
-    if health.stable_seconds >= health.timeout_seconds:
+    if _are_durations(health.stable_for, health.timeout) and health.stable_seconds >= health.timeout_seconds:
         timeout = health.timeout or f"{DEFAULT_TIMEOUT} by default"
         message = f"must be below timeout ({timeout}); lower it, or raise the timeout"
-        yield Fault(child(_PATH, "stableFor"), health.stable_for or DEFAULT_STABLE_FOR, message)
+        stable_for = health.stable_for or DEFAULT_STABLE_FOR
+        yield Fault(child(_PATH, "stableFor"), stable_for, message, reads=(child(_PATH, "timeout"),))
     for index, batch in enumerate(health.approve_after):
         if batch < 1:
             yield Fault(child(_PATH, "approveAfter", index), batch, "is not a batch number; the first batch is 1")
@@ -46,10 +48,19 @@ def health_warnings(spec: NodeWrightSpec) -> Iterator[Fault]:
         yield Fault(child(_PATH, "approveAfter"), list(health.approve_after), f"has no effect: {unbatched}")
 
 
+def _are_durations(*texts: str | None) -> bool:
+    """Whether each text is unset or a valid duration. An invalid one has its own error."""
+    try:
+        return all(text is None or parse_duration(text) >= 0 for text in texts)
+    except DurationError:
+        return False
+
+
 def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[Fault]:
     kinds = [kind for kind in _KINDS if getattr(check, kind) is not None]
     if len(kinds) != 1:
-        yield Fault(path, kinds or None, "needs exactly one of condition, allocatable, pod and hook")
+        message = "needs exactly one of condition, allocatable, pod and hook"
+        yield Fault(path, kinds or None, message, reads=() if kinds else tuple(child(path, kind) for kind in _KINDS))
     if (condition := check.condition) is not None:
         if not condition.type:
             yield Fault(child(path, "condition", "type"), None, "is required")
@@ -63,4 +74,5 @@ def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[F
             yield Fault(child(path, "pod", "namespace"), pod.namespace or None, "must be a valid namespace name")
         yield from selector_faults(pod.selector, child(path, "pod", "selector"))
     if check.hook is not None and check.hook not in hooks:
-        yield Fault(child(path, "hook"), check.hook, "is not a Health hook; add it to spec.hooks with when: Health")
+        message = "is not a Health hook; add it to spec.hooks with when: Health"
+        yield Fault(child(path, "hook"), check.hook, message, reads=("spec.hooks",))

@@ -16,7 +16,7 @@ from nodewright.api.maintenance_policy import (
     Window,
 )
 from nodewright.api.selectors import label_faults, selector_faults
-from nodewright.api.shape import Fault, bounds_faults, child, parse_leniently
+from nodewright.api.shape import Fault, bounds_faults, child, merge_faults, parse_leniently
 
 
 def check_maintenance_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault]:
@@ -26,9 +26,8 @@ def check_maintenance_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault
 
 
 def all_faults(spec: MaintenancePolicySpec, shape: list[Fault]) -> list[Fault]:
-    """Return the type errors in `shape` and the spec's validation errors for all other fields."""
-    reported = {fault.path for fault in shape}
-    return shape + [fault for fault in _faults(spec) if fault.path not in reported]
+    """Return the type errors in `shape` and the spec's validation errors that do not follow from them."""
+    return merge_faults(shape, _faults(spec))
 
 
 def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[str, str]] | None = None) -> list[Fault]:
@@ -51,7 +50,9 @@ def _faults(spec: MaintenancePolicySpec) -> Iterator[Fault]:
     limit = spec.max_unavailable
     if limit is not None and (limit.percent is None) == (limit.count is None):
         written = limit.model_dump(exclude_none=True)
-        yield Fault("spec.maxUnavailable", written, "needs exactly one of percent and count")
+        yield Fault(
+            "spec.maxUnavailable", written, "needs exactly one of percent and count", reads=("spec.maxUnavailable",)
+        )
     if spec.topology is not None:
         yield from label_faults({spec.topology.key: ""}, "spec.topology.key")
     if spec.time_zone not in zone_names():
@@ -83,9 +84,8 @@ def _min_remaining_faults(text: str, windows: tuple[Window, ...]) -> Iterator[Fa
         yield Fault("spec.minRemaining", text, "must be a duration of 0 or more, such as 45m")
     elif windows and _seconds(text) >= (longest := longest_window(windows)):
         shown = format_duration(round(longest * SECOND))
-        yield Fault(
-            "spec.minRemaining", text, f"must be shorter than the longest window ({shown}), or no node can start"
-        )
+        message = f"must be shorter than the longest window ({shown}), or no node can start"
+        yield Fault("spec.minRemaining", text, message, reads=("spec.windows",))
 
 
 def _freeze_faults(freeze: Freeze, path: str) -> Iterator[Fault]:

@@ -162,7 +162,8 @@ def _requirement_faults(requirement: Requirement, path: str) -> Iterator[Fault]:
     match requirement.operator:
         case Operator.IN | Operator.NOT_IN:
             if not requirement.values:
-                yield Fault(values, [], f"must name at least one value for operator {requirement.operator}")
+                message = f"must name at least one value for operator {requirement.operator}"
+                yield Fault(values, [], message, reads=(values,))
         case Operator.EXISTS | Operator.DOES_NOT_EXIST:
             if requirement.values:
                 yield Fault(values, requirement.values, f"must be empty for operator {requirement.operator}")

@@ -6,8 +6,8 @@ error is reported with its path and the rest of the object is still checked, so 
 """
 
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self, TypeVar
 
 import msgspec
@@ -26,6 +26,8 @@ class Fault:
     """The value found there; None if it is missing."""
     message: str
     """The problem and how to fix it, for the user."""
+    reads: tuple[str, ...] = field(default=(), compare=False, repr=False, kw_only=True)
+    """The paths at which a missing value can cause this error. See `merge_faults`."""
 
     def __str__(self) -> str:
         shown = "" if self.value is None else f"{_short(self.value)} "
@@ -95,19 +97,38 @@ def parse_leniently(model: type[M], raw: object, *, path: str) -> tuple[M, list[
             text = msgspec.json.encode(remaining)
 
 
+def merge_faults(shape: Sequence[Fault], rules: Iterable[Fault]) -> list[Fault]:
+    """Return the type errors of `parse_leniently`, and the rule errors that do not merely follow from them.
+
+    The rules see the model without its malformed values. A rule error is omitted if it is about such a value, or if
+    one of its `reads` is or contains one. List indexes are corrected for the removed items.
+    """
+    if not shape:
+        return list(rules)
+    malformed = {fault.path for fault in shape}
+    incomplete = malformed | {path[: step.start()] for path in malformed for step in _STEP.finditer(path)}
+    removed = _removed_items(malformed)
+    found = list(shape)
+    for fault in rules:
+        path = _original_path(fault.path, removed)
+        if path not in malformed and incomplete.isdisjoint(_original_path(each, removed) for each in fault.reads):
+            found.append(replace(fault, path=path))
+    return found
+
+
 def bounds_faults(model: Model, path: str) -> Iterator[Fault]:
     """Yield an error for each number outside its field's `minimum` or `maximum`, including those of nested models."""
-    for name, field in type(model).model_fields.items():
+    for name, info in type(model).model_fields.items():
         value = getattr(model, name)
-        where = child(path, field.alias or name)
+        where = child(path, info.alias or name)
         if isinstance(value, Model):
             yield from bounds_faults(value, where)
         elif isinstance(value, tuple):
             for index, each in enumerate(value):
                 if isinstance(each, Model):
                     yield from bounds_faults(each, child(where, index))
-        elif isinstance(value, int) and isinstance(field.json_schema_extra, dict):
-            least, most = field.json_schema_extra.get("minimum"), field.json_schema_extra.get("maximum")
+        elif isinstance(value, int) and isinstance(info.json_schema_extra, dict):
+            least, most = info.json_schema_extra.get("minimum"), info.json_schema_extra.get("maximum")
             if (isinstance(least, int) and value < least) or (isinstance(most, int) and value > most):
                 yield Fault(
                     where,
@@ -131,6 +152,36 @@ def child(path: str, *steps: str | int) -> str:
 def entry(path: str, name: object) -> str:
     """Return the path of a map entry."""
     return f"{path}[{name}]"
+
+
+_STEP: Final = re.compile(r"[.\[]")
+_INDEX: Final = re.compile(r"\[([0-9]{1,9})\]")
+
+
+def _removed_items(paths: Iterable[str]) -> dict[str, list[int]]:
+    """Return the sorted indexes of the list items among these paths, by the path of their list."""
+    removed: dict[str, list[int]] = {}
+    for path in paths:
+        parent = path.rpartition("[")[0]
+        index = _INDEX.fullmatch(path, len(parent))
+        if index is not None and parent.rpartition(".")[2] not in _MAPS:
+            removed.setdefault(parent, []).append(int(index[1]))
+    return {parent: sorted(indexes) for parent, indexes in removed.items()}
+
+
+def _original_path(path: str, removed: Mapping[str, Sequence[int]]) -> str:
+    """Convert a path in the parsed model to the path in the document, whose lists still have the `removed` items."""
+    original, position = "", 0
+    for step in _INDEX.finditer(path):
+        original += path[position : step.start()]
+        index = int(step[1])
+        for each in removed.get(original, ()):
+            if each > index:
+                break
+            index += 1
+        original += f"[{index}]" if original in removed else step[0]
+        position = step.end()
+    return original + path[position:]
 
 
 def _decoded(raw: object) -> tuple[Any, str]:

@@ -70,9 +70,8 @@ def toleration_faults(toleration: Toleration, path: str) -> Iterator[Fault]:
     if toleration.key and not is_qualified_name(toleration.key):
         yield Fault(child(path, "key"), toleration.key, "is not a valid taint key; write it like example.com/reserved")
     if not toleration.key and toleration.operator != EXISTS:
-        yield Fault(
-            child(path, "operator"), toleration.operator, "must be Exists when key is empty, which matches all taints"
-        )
+        message = "must be Exists when key is empty, which matches all taints"
+        yield Fault(child(path, "operator"), toleration.operator, message, reads=(child(path, "key"),))
     if toleration.operator not in {"", EXISTS, EQUAL}:
         yield Fault(child(path, "operator"), toleration.operator, "must be Exists or Equal")
     if toleration.operator == EXISTS and toleration.value:

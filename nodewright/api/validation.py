@@ -34,7 +34,7 @@ from nodewright.api.nodewright import (
 )
 from nodewright.api.quantities import QuantityError, parse_quantity
 from nodewright.api.selectors import Canonical, LabelSelector, selector_faults
-from nodewright.api.shape import Fault, bounds_faults, child, entry, parse_leniently
+from nodewright.api.shape import Fault, bounds_faults, child, entry, merge_faults, parse_leniently
 from nodewright.api.tolerations import toleration_faults
 from nodewright.api.versions import LONGEST_VERSION, is_version
 from nodewright.api.workloads import Pacing
@@ -49,13 +49,13 @@ _CONFIG_KEY: Final = re.compile(r"[-._a-zA-Z0-9]{1,253}")
 def check_nodewright(raw: bytes | str | Mapping[str, Any]) -> list[Fault]:
     """Return all errors of a raw NodeWright: in its name, its types and its spec. Never raises."""
     parsed, faults = parse_leniently(NodeWright, raw, path="")
-    return _merged(faults, name_faults(parsed.metadata.name), validate_nodewright(parsed.spec))
+    return merge_faults(faults, [*name_faults(parsed.metadata.name), *validate_nodewright(parsed.spec)])
 
 
 def check_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault]:
     """Return all type and validation errors of a raw DeploymentPolicy. Never raises."""
     parsed, faults = parse_leniently(DeploymentPolicy, raw, path="")
-    return _merged(faults, validate_policy(parsed.spec))
+    return merge_faults(faults, validate_policy(parsed.spec))
 
 
 def validate_nodewright(spec: NodeWrightSpec) -> list[Fault]:
@@ -80,12 +80,6 @@ def name_faults(name: str) -> list[Fault]:
 def is_config_key(name: str) -> bool:
     """Whether `name` is a valid ConfigMap key (ADM-14)."""
     return _CONFIG_KEY.fullmatch(name) is not None and name != "." and not name.startswith("..")
-
-
-def _merged(shape: list[Fault], *rest: list[Fault]) -> list[Fault]:
-    # Malformed values were dropped, so a rule may report them as missing. Keep only the type error for such a path.
-    told = {fault.path for fault in shape}
-    return shape + [fault for faults in rest for fault in faults if fault.path not in told]
 
 
 def _nodewright_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
@@ -128,7 +122,8 @@ def _skip_pods_faults(selector: LabelSelector | None, path: str) -> Iterator[Fau
     if selector is None:
         return
     if selector.empty:
-        yield Fault(path, {}, "would skip every pod; add matchLabels or matchExpressions, or remove the field")
+        message = "would skip every pod; add matchLabels or matchExpressions, or remove the field"
+        yield Fault(path, {}, message, reads=(path,))
     yield from selector_faults(selector, path)
 
 
@@ -163,7 +158,8 @@ def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
     yield from _duration_faults(package.graceful_shutdown, child(path, "gracefulShutdown"))
     yield from _duration_faults(package.stage_timeout, child(path, "stageTimeout"))
     if package.uninstall.apply and not package.uninstall.enabled:
-        yield Fault(child(path, "uninstall", "apply"), True, "needs uninstall.enabled: true")
+        where = child(path, "uninstall")
+        yield Fault(child(where, "apply"), True, "needs uninstall.enabled: true", reads=(child(where, "enabled"),))
 
 
 def _version_faults(version: str, path: str) -> Iterator[Fault]:
@@ -186,7 +182,8 @@ def _config_faults(package: Package, path: str) -> Iterator[Fault]:
         yield Fault(child(path, "configMap"), None, message)
     for pattern in package.config_interrupts:
         if not any(config_key_matches(pattern, name) for name in package.config_map):
-            yield Fault(entry(child(path, "configInterrupts"), pattern), pattern, _unmatched(package.config_map))
+            where = entry(child(path, "configInterrupts"), pattern)
+            yield Fault(where, pattern, _unmatched(package.config_map), reads=(child(path, "configMap"),))
 
 
 def _unmatched(config_map: Mapping[str, str]) -> str:
@@ -205,7 +202,7 @@ def _resource_faults(resources: Resources, path: str) -> Iterator[Fault]:
     }
     missing = [name for name, value in fields.items() if value is None]
     if 0 < len(missing) < len(fields):
-        yield Fault(path, None, f"needs all four fields or none; missing: {', '.join(missing)}")
+        yield Fault(path, None, f"needs all four fields or none; missing: {', '.join(missing)}", reads=(path,))
     values = {}
     for name, written in fields.items():
         if written is None:
@@ -244,19 +241,19 @@ def _policy_faults(spec: DeploymentPolicySpec) -> Iterator[Fault]:
     if spec.default is not None:
         yield from _policy_default_faults(spec.default, "spec.default")
     names: set[str] = set()
-    selectors: dict[Canonical, str] = {}
+    selectors: dict[Canonical, tuple[str, str]] = {}
     for index, compartment in enumerate(spec.compartments):
         path = child("spec.compartments", index)
         yield from _compartment_name_faults(compartment, names, child(path, "name"))
         names.add(compartment.name)
-        yield from selector_faults(compartment.selector, child(path, "selector"))
+        where = child(path, "selector")
+        yield from selector_faults(compartment.selector, where)
         canonical = compartment.selector.canonical()
         if canonical in selectors:
             selector = compartment.selector.model_dump(by_alias=True, exclude_unset=True)
-            yield Fault(
-                child(path, "selector"), selector, f"duplicates the selector of compartment {selectors[canonical]}"
-            )
-        selectors.setdefault(canonical, compartment.name)
+            other, other_path = selectors[canonical]
+            yield Fault(where, selector, f"duplicates the selector of compartment {other}", reads=(where, other_path))
+        selectors.setdefault(canonical, (compartment.name, where))
         yield from _policy_default_faults(compartment, path)
 
 
@@ -277,10 +274,10 @@ def _policy_default_faults(policy: PolicyDefault, path: str) -> Iterator[Fault]:
 
 def _budget_faults(budget: Budget, path: str) -> Iterator[Fault]:
     if (budget.percent is None) == (budget.count is None):
-        yield Fault(path, budget.model_dump(exclude_none=True), "needs exactly one of percent and count")
+        yield Fault(path, budget.model_dump(exclude_none=True), "needs exactly one of percent and count", reads=(path,))
 
 
 def _strategy_faults(strategy: Strategy, path: str) -> Iterator[Fault]:
     chosen = [kind for kind in ("fixed", "linear", "exponential") if getattr(strategy, kind) is not None]
     if len(chosen) != 1:
-        yield Fault(path, chosen, "needs exactly one of fixed, linear and exponential")
+        yield Fault(path, chosen, "needs exactly one of fixed, linear and exponential", reads=() if chosen else (path,))

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from nodewright.api.nodewright import NodeWrightSpec
-from nodewright.api.shape import Fault, parse_leniently
+from nodewright.api.shape import Fault, merge_faults, parse_leniently
 from nodewright.api.validation import validate_nodewright
 from nodewright.api.warnings import WarningSettings, warn_nodewright
 
@@ -20,9 +20,8 @@ class Verdict:
 
     @cached_property
     def faults(self) -> Sequence[Fault]:
-        """All validation errors. Of two errors on one path, the one about the value's type is reported."""
-        told = {fault.path for fault in self._shape}
-        return [*self._shape, *(fault for fault in validate_nodewright(self.spec) if fault.path not in told)]
+        """All validation errors. Those that only follow from a type error are omitted."""
+        return merge_faults(self._shape, validate_nodewright(self.spec))
 
     @cached_property
     def warnings(self) -> Sequence[Fault]:

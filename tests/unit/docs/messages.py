@@ -196,6 +196,7 @@ def refusals() -> Iterator[Case]:
         _toleration(key="a", operator="Exists", effect="Never"),
         _toleration(key="a", operator="Exists", tolerationSeconds=5),
         _env(name=""),
+        _env(name=5),
         _env(name="A=B"),
         _env(value=5),
         _env(value="x", valueFrom={"fieldRef": {"fieldPath": "metadata.name"}}),
