@@ -18,6 +18,7 @@ from nodewright.api.keys import PREFIX, URGENT_UNTIL
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, Sequencing
 from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import has_build_metadata
+from nodewright.api.workloads import BusyNodes
 
 LEGACY_PREFIX: Final = "skyhook.nvidia.com/"
 APPENDED_ENV: Final = (
@@ -104,6 +105,10 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
         yield Fault("spec.sequencing", "all", message)
     if spec.auto_taint_new_nodes and not spec.runtime_required:
         yield Fault("spec.autoTaintNewNodes", True, "has no effect without runtimeRequired: true")
+    protects_pods = spec.workloads.honor_pod_annotation or not spec.pod_non_interrupt_labels.empty
+    if spec.workloads.busy_nodes is BusyNodes.DEFER and not protects_pods:
+        message = "has no effect because no pods are protected; set podNonInterruptLabels or honorPodAnnotation: true"
+        yield Fault("spec.workloads.busyNodes", "Defer", message)
     if spec.hooks and settings.hook_endpoints is not None:
         yield from hook_warnings(spec.hooks, settings.hook_endpoints())
     budget = spec.interruption_budget

@@ -9,6 +9,7 @@ import yaml
 from nodewright.api.deployment_policy import DeploymentPolicySpec, parse_policy_spec
 from nodewright.api.nodewright import NodeWrightSpec, parse_nodewright_spec
 from nodewright.api.warnings import APPENDED_ENV, WarningSettings, warn_nodewright, warn_policy
+from nodewright.engine.disruption.protection import defers
 from nodewright.engine.rollout.batch_size import ceiling
 
 SAMPLES = Path(__file__).parents[3] / "deploy" / "samples"
@@ -50,6 +51,20 @@ def test_an_empty_selector_is_not_warned_about() -> None:
 )
 def test_settings_that_do_not_go_together(spec: dict[str, Any], path: str) -> None:
     assert one(warned(spec)).startswith(path)
+
+
+@pytest.mark.parametrize("busy_nodes", ["Cordon", "Defer"])
+@pytest.mark.parametrize("honor", [False, True])
+@pytest.mark.parametrize("labels", [{}, {"matchLabels": {}}, {"matchLabels": {"job": "training"}}])
+def test_defer_is_warned_about_exactly_when_the_engine_ignores_it(busy_nodes: str, honor: bool, labels: Any) -> None:
+    """ADM-20, WRK-4."""
+    spec = {"podNonInterruptLabels": labels, "workloads": {"busyNodes": busy_nodes, "honorPodAnnotation": honor}}
+    parsed = parse_nodewright_spec(spec)
+    assert isinstance(parsed, NodeWrightSpec)
+    if busy_nodes == "Defer" and not defers(parsed):
+        assert one(warned(spec)).startswith("spec.workloads.busyNodes: 'Defer' has no effect because no pods")
+    else:
+        assert warned(spec) == []
 
 
 def test_a_budget_without_a_number() -> None:

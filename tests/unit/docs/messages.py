@@ -255,6 +255,7 @@ def warned() -> Iterator[Case]:
     yield from _warned(
         {"sequencing": "all", "runtimeRequired": True},
         {"autoTaintNewNodes": True},
+        {"workloads": {"busyNodes": "Defer"}},
         {"interruptionBudget": {}},
         {**tuning(**reboot), "interruptionBudget": None},
         {**tuning(interrupt={"type": "noop"}), "drainConfig": {"ignoreDaemonSets": False}},
