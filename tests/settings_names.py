@@ -8,13 +8,13 @@ from nodewright.operator.settings import Settings
 AGENT: Final = {"AGENT_IMAGE": "registry.example/agent:1.2.3"}
 """The one variable without a default."""
 REFUSED: Final[tuple[tuple[str, str, str], ...]] = (
-    ("NAMESPACE", "No_Space", "is not the name of a namespace"),
+    ("NAMESPACE", "No_Space", "is not a valid namespace name"),
     ("DEFAULT_INTERVAL", "59s", "must be at least 1m0s"),
     ("DEFAULT_INTERVAL", "600", "is not a duration"),
     ("PLAN_INTERVAL", "0", "must be at least 1ms"),
-    ("IMAGE_PULL_SECRET", "a b", "is not the name of an object"),
-    ("PACKAGE_PRIORITY_CLASS_NAME", "High", "is not the name of an object"),
-    ("PACKAGE_SERVICE_ACCOUNT_NAME", "ops/packages", "is not the name of an object"),
+    ("IMAGE_PULL_SECRET", "a b", "is not a valid object name"),
+    ("PACKAGE_PRIORITY_CLASS_NAME", "High", "is not a valid object name"),
+    ("PACKAGE_SERVICE_ACCOUNT_NAME", "ops/packages", "is not a valid object name"),
     ("COPY_DIR_ROOT", "var/lib", "must be an absolute path"),
     ("AGENT_LOG_ROOT", "/var/../etc", "must not contain `..`"),
     ("AGENT_IMAGE", "registry:5000/agent", "needs a tag"),
@@ -31,7 +31,7 @@ REFUSED: Final[tuple[tuple[str, str, str], ...]] = (
     ("RUNTIME_REQUIRED_TAINT", "a" * 64 + "=x:NoSchedule", "has an invalid taint key"),
     ("RUNTIME_REQUIRED_TAINT", "key=value", "must be key=value:effect"),
     ("RUNTIME_REQUIRED_TAINT", "key=value:Sometimes", "must be key=value:effect"),
-    ("RUNTIME_REQUIRED_TAINT", "key=a b:NoSchedule", "has a value that is no taint value"),
+    ("RUNTIME_REQUIRED_TAINT", "key=a b:NoSchedule", "has an invalid taint value"),
     ("JOB_STAGE_TIMEOUT", "-1s", "must not be negative"),
     ("JOB_BACKOFF_LIMIT", "-1", "must be a whole number from 0"),
     ("JOB_BACKOFF_LIMIT", "three", "must be a whole number from 0"),

@@ -110,9 +110,7 @@ class Informer(Generic[T]):
             try:
                 await self._reflector.run()
             except Exception:
-                _logger.exception(
-                    "the watch of %s failed unexpectedly; it starts again from a full list", self.resource
-                )
+                _logger.exception("the watch of %s failed unexpectedly; restarting it with a full list", self.resource)
                 self.counts["restart"] += 1
                 self._sink.discard()
                 await self._clock.sleep(backoff.delay(Fault.OTHER))
@@ -135,14 +133,14 @@ class _Sink(Generic[T]):
             item = self._decoder.decode_or_quarantine(raw)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             self._counts["undecodable"] += 1
-            _logger.warning("%s: an object without readable metadata is left out: %s", self._store.name, error)
+            _logger.warning("%s: skipping an object without readable metadata: %s", self._store.name, error)
             return None
         if isinstance(item, Undecodable):
             self._counts["undecodable"] += 1
             key = item.metadata.key
             if key not in self.unreadable:
                 _logger.warning(
-                    "%s %s cannot be read and is left as it was last readable: %s", self._store.name, key, item.error
+                    "%s %s cannot be read; keeping its last readable version: %s", self._store.name, key, item.error
                 )
         return item
 

@@ -106,7 +106,7 @@ class InformerSet(Generic[T]):
 
     async def _take_turns(self) -> None:
         """Rotate the slots until no key is waiting."""
-        _logger.info("%d watches are wanted and %d run at once: they take turns", len(self._wanted), self._limit)
+        _logger.info("%d watches are needed, but the limit is %d; they take turns", len(self._wanted), self._limit)
         try:
             while len(self._wanted) > len(self._running):
                 await anyio.sleep(TURN_SECONDS)

@@ -103,13 +103,13 @@ class OptionalInformer(Generic[T]):
                 self.looked.set()
             while True:
                 await self._until(served=True)
-                _log.info("the kind %s is served: it is watched", self._name)
+                _log.info("the kind %s is served; watching it", self._name)
                 watching = group.create_task(self._watch(), name=f"watch of {self._name}")
                 await self._until(served=False)
                 watching.cancel()
                 await asyncio.wait([watching])  # `await watching` would confuse its cancellation with ours
                 self._empty()
-                _log.info("the kind %s is not served any more", self._name)
+                _log.info("the kind %s is no longer served", self._name)
 
     async def _watch(self) -> None:
         async with asyncio.TaskGroup() as group:

@@ -52,13 +52,13 @@ def _label_check(requirement: str) -> Check:
         return lambda metadata: absent not in metadata.labels
     if re.fullmatch(r"[^\s=!,()]+", requirement):
         return lambda metadata: requirement in metadata.labels
-    raise ValueError(f"{requirement!r} is no label selector")
+    raise ValueError(f"{requirement!r} is not a valid label selector")
 
 
 def _field_check(requirement: str) -> Check:
     match = _EQUAL.match(requirement)
     if match is None:
-        raise ValueError(f"{requirement!r} is no field selector")
+        raise ValueError(f"{requirement!r} is not a valid field selector")
     if match["key"] not in ("metadata.name", "metadata.namespace"):
         return lambda _: True
     return _equality(

@@ -154,7 +154,7 @@ class Store(Generic[T]):
             ValueError: the store already has objects, or an index of that name.
         """
         if self._objects or name in self._indexes:
-            raise ValueError(f"index {name!r} of {self.name}: it exists, or objects came before it")
+            raise ValueError(f"cannot add index {name!r} to {self.name}: it exists, or the store is not empty")
         self._indexes[name] = Index(function)
 
     def by_index(self, name: str, value: str) -> tuple[T, ...]:
@@ -238,7 +238,10 @@ class Store(Generic[T]):
         version = _number(resource_version)
         if version < self._version:
             _logger.warning(
-                "%s: the list's version %d is before %d: history went back", self.name, version, self._version
+                "%s: the list's resourceVersion %d is older than %d; assuming a restore from backup",
+                self.name,
+                version,
+                self._version,
             )
             self._tombstones.clear()
             self._versions.clear()
@@ -309,7 +312,7 @@ class Store(Generic[T]):
                 try:
                     handler(change)
                 except Exception:
-                    _logger.exception("a handler of %s failed; the others go on", self.name)
+                    _logger.exception("a handler of %s failed; continuing with the others", self.name)
 
 
 def _number(resource_version: str) -> int:

@@ -147,7 +147,7 @@ class Controller:
         Raises RuntimeError if the controller is already running.
         """
         if self._running:
-            raise RuntimeError(f"controller {self.name} is running already")
+            raise RuntimeError(f"controller {self.name} is already running")
         self._running = True
         try:
             await self._wait_for_sources()
@@ -163,7 +163,9 @@ class Controller:
         while missing := [name for name, synced in self._sources if not synced()]:
             if loop.time() >= log_at:
                 log_at += _SYNC_LOG_SECONDS
-                _logger.warning("controller %s still waits for the first list of: %s", self.name, ", ".join(missing))
+                _logger.warning(
+                    "controller %s is still waiting for the first list of: %s", self.name, ", ".join(missing)
+                )
             await asyncio.sleep(_SYNC_POLL_SECONDS)
 
     async def _work(self) -> None:
@@ -246,23 +248,23 @@ class Controller:
                 self.queue.forget(key)
                 self.queue.add(key, after=outcome.requeue_after, trigger="deadline")
                 self._metrics.finished(result="requeue_after", seconds=seconds)
-                _logger.debug("%s %s: again in %.3f s", self._span_name, key, outcome.requeue_after, extra=where)
+                _logger.debug("%s %s: requeued in %.3f s", self._span_name, key, outcome.requeue_after, extra=where)
             case _Ending.TERMINAL:
                 self.queue.forget(key)
                 self._metrics.finished(result="error", seconds=seconds)
                 self._metrics.failed(terminal=True, timed_out=False)
-                _logger.error("%s %s: not tried again: %s", self._span_name, key, error, extra=where)
+                _logger.error("%s %s: failed permanently: %s", self._span_name, key, error, extra=where)
             case _Ending.TIMED_OUT:
                 self.queue.add_rate_limited(key, trigger="retry")
                 self._metrics.finished(result="error", seconds=seconds)
                 self._metrics.failed(terminal=False, timed_out=True)
-                _logger.error("%s %s: cancelled after %s s", self._span_name, key, self._timeout, extra=where)
+                _logger.error("%s %s: timed out after %s s", self._span_name, key, self._timeout, extra=where)
             case _Ending.FAILED:
                 self.queue.add_rate_limited(key, trigger="retry")
                 self._metrics.finished(result="error", seconds=seconds)
                 self._metrics.failed(terminal=False, timed_out=False)
                 if isinstance(error, self._expected_errors):
-                    _logger.info("%s %s: tried again later: %s", self._span_name, key, error, extra=where)
+                    _logger.info("%s %s: will retry: %s", self._span_name, key, error, extra=where)
                 else:
                     _logger.error("%s %s: %s", self._span_name, key, error, exc_info=error, extra=where)
             case _:
@@ -272,7 +274,9 @@ class Controller:
 def _outcome_of(result: Result) -> _Outcome:
     if result.error is not None:
         if result.requeue_after is not None:
-            _logger.warning("requeue_after %s is ignored, the error decides: %s", result.requeue_after, result.error)
+            _logger.warning(
+                "requeue_after %s is ignored because the result has an error: %s", result.requeue_after, result.error
+            )
         ending = _Ending.TERMINAL if isinstance(result.error, TerminalError) else _Ending.FAILED
         return _Outcome(ending=ending, error=result.error)
     if result.requeue_after is not None:

@@ -104,7 +104,7 @@ class Campaign:
                 await self._acquire_when_free()
                 group.cancel_scope.cancel()
         self._metrics.leading(name=self._name, is_leader=True)
-        _logger.info("%s holds lease %s/%s", self._identity, self._namespace, self._name)
+        _logger.info("%s acquired lease %s/%s", self._identity, self._namespace, self._name)
 
     async def renew(self) -> str:
         """Renew until the lease is lost; return why. The fence is closed then, or about to close by itself."""
@@ -113,7 +113,7 @@ class Campaign:
         finally:
             self._fence.close(taken=self._seen is not None and self._seen.holder not in ("", self._identity))
             self._metrics.leading(name=self._name, is_leader=False)
-        _logger.warning("lease %s/%s is lost: %s", self._namespace, self._name, reason)
+        _logger.warning("lost lease %s/%s: %s", self._namespace, self._name, reason)
         return reason
 
     async def release(self) -> bool:
@@ -137,7 +137,7 @@ class Campaign:
                     namespace=self._namespace,
                 )
             except (ApiError, TransportError, TimeoutError, msgspec.DecodeError) as error:
-                _logger.info("lease %s/%s was not released and will run out: %s", self._namespace, self._name, error)
+                _logger.info("lease %s/%s was not released and will expire: %s", self._namespace, self._name, error)
                 return False
             return True
         return False
@@ -182,7 +182,7 @@ class Campaign:
                 return f"not renewed within {self._timing.renew_deadline:g} s, or the machine was suspended"
             renewed = await self._attempt(left)
             if not renewed and self._seen is not None and self._seen.holder != self._identity:
-                return f"it is held by {self._seen.holder or 'nobody'}"
+                return f"it is held by {self._seen.holder}" if self._seen.holder else "it has no holder"
             # Retry sooner after a failure, to reach a recovering server before the deadline.
             pause = self._timing.retry_period / (1 if renewed else 2)
 
@@ -197,7 +197,7 @@ class Campaign:
             with anyio.fail_after(seconds):
                 ours = await self._obtain_or_renew()
         except (ApiError, TransportError, TimeoutError, msgspec.DecodeError) as error:
-            self._complain(f"{type(error).__name__}: {error}" if str(error) else "no answer in time")
+            self._complain(f"{type(error).__name__}: {error}" if str(error) else "the request timed out")
             return False
         self._complaint = ""
         return ours

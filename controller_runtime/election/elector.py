@@ -58,7 +58,7 @@ class LeaderElector:
         connect: Connect | None = None,
     ) -> None:
         if config is None and connect is None:
-            raise ValueError("an elector needs a config or a way to connect")
+            raise ValueError("an elector needs either `config` or `connect`")
         self.timing = Timing(lease_duration=lease_duration, renew_deadline=renew_deadline, retry_period=retry_period)
         self.identity = f"{identity}_{uuid.uuid4().hex[:8]}"
         self._clock = SystemClock() if clock is None else clock
@@ -121,7 +121,7 @@ class LeaderElector:
         if self._ended.is_set():
             thread.join(timeout=1.0)
         else:
-            _logger.warning("the election of %s/%s did not end in time", self._namespace, self._name)
+            _logger.warning("leader election for %s/%s did not stop in time", self._namespace, self._name)
 
     # -------------------------------------------------------------------------------- in the main loop's thread
 
@@ -161,7 +161,7 @@ class LeaderElector:
                 await self._take_part()
             except Exception:
                 # An error here must not end the process: close the fence, report the loss and restart.
-                _logger.exception("the election of %s/%s begins anew", self._namespace, self._name)
+                _logger.exception("leader election for %s/%s failed; restarting it", self._namespace, self._name)
                 self.fence.close()
                 if self._holds:
                     self._holds = False

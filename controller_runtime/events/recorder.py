@@ -197,7 +197,7 @@ class EventRecorder:
                     self._idle.clear()
                     await self._idle.wait()
         except TimeoutError:
-            _logger.warning("%d events were not written in time", len(self._queue) + self._writing)
+            _logger.warning("timed out writing events; not written: %d", len(self._queue) + self._writing)
 
     # --------------------------------------------------------------------------------------------- taking in
 
@@ -368,5 +368,5 @@ class EventRecorder:
             series.event.reason,
             series.event.regarding.kind,
             series.event.regarding.name,
-            error or "the API server did not answer",
+            error or "the API server did not respond",
         )

@@ -120,7 +120,7 @@ class Gate:
         now = asyncio.get_running_loop().time()
         if now - self._last_log > _TURNED_AWAY_LOG_SECONDS:
             self._last_log = now
-            _logger.warning("all %d connections are taken", self.bounds.connections)
+            _logger.warning("reached the limit of %d connections", self.bounds.connections)
         if chosen is None:
             return False
         chosen.abort()

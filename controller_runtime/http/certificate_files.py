@@ -52,7 +52,7 @@ class CertificateFiles:
         try:
             certificate = self._certificate.read_bytes()
             if self._tls.use(certificate=certificate, key=self._key.read_bytes()):
-                _logger.info("the certificate in %s is served", self._certificate)
+                _logger.info("serving the certificate in %s", self._certificate)
                 self._tell_end(certificate)
             self.complaint = None
         except OSError as error:
@@ -63,7 +63,9 @@ class CertificateFiles:
             _logger.error(
                 "%s; %s",
                 self.complaint,
-                "the last certificate stays in use" if self._tls.has_certificate else "there is none",
+                "the last certificate stays in use"
+                if self._tls.has_certificate
+                else "there is no certificate to serve",
             )
 
     def _tell_end(self, certificate: bytes) -> None:

@@ -103,7 +103,7 @@ class Held:
 
     def data(self) -> dict[str, str]:
         """Return the content as a Secret's `data`."""
-        assert self.authority is not None, "somebody else's is never written"
+        assert self.authority is not None, "an externally managed Secret is never written"
         plain = {
             "ca.crt": self.bundle,
             "ca.key": self.authority.pair.key,
@@ -215,7 +215,9 @@ class CertificateSecret:
         is_foreign = stored is not None and any(each.startswith(_CERT_MANAGER) for each in stored.metadata.annotations)
         held = None if stored is None else read(stored.data, self._names, now, is_foreign=is_foreign)
         if held is None and is_foreign:
-            self._complain(f"Secret {self._name} is cert-manager's and holds no certificate for {self._names[0]} yet")
+            self._complain(
+                f"Secret {self._name} is managed by cert-manager and has no certificate for {self._names[0]} yet"
+            )
             return _RETRY.longest
         if stored is None and (left := self._left_to_its_keeper()) > 0:
             return left
@@ -233,10 +235,10 @@ class CertificateSecret:
         except CertificateError as error:
             # `read` has checked our own certificates, so this one is external. Keep serving the previous one until the
             # Secret changes.
-            self._complain(f"Secret {self._name} is another's, and what it holds cannot be served: {error}")
+            self._complain(f"Secret {self._name} is externally managed, and its certificate cannot be served: {error}")
             return _LONGEST_SLEEP
         except (Conflict, AlreadyExists, Absent):
-            _logger.debug("another replica was quicker with Secret %s", self._name)
+            _logger.debug("another replica wrote Secret %s first", self._name)
             return _WATCH_SECONDS
         except (ApiError, TransportError) as error:
             self._failures += 1
@@ -248,7 +250,9 @@ class CertificateSecret:
         if wanted.authority is None and wanted.serving.ends <= now:
             # The watch delivers the renewal by the external manager.
             _logger.warning(
-                "the certificate in Secret %s is another's and ended %s; renew it", self._name, wanted.serving.ends
+                "the externally managed certificate in Secret %s expired at %s; renew it",
+                self._name,
+                wanted.serving.ends,
             )
             return _LONGEST_SLEEP
         return max(1.0, (wanted.next_look(self._lives) - now).total_seconds())
@@ -277,11 +281,11 @@ class CertificateSecret:
             meta = {"name": self._name, "namespace": self._namespace, "labels": self._labels}
             body |= {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": meta}
             answer = await self._client.create(SECRETS, body, namespace=self._namespace)
-            _logger.info("Secret %s is made, with a certificate that ends %s", self._name, wanted.serving.ends)
+            _logger.info("created Secret %s; its certificate expires at %s", self._name, wanted.serving.ends)
         else:
             body["metadata"] = {"uid": stored.metadata.uid, "resourceVersion": self.informer.store.version_of(stored)}
             answer = await self._client.patch(SECRETS, self._name, body, PatchType.MERGE, namespace=self._namespace)
-            _logger.info("Secret %s has a renewed certificate, which ends %s", self._name, wanted.serving.ends)
+            _logger.info("renewed the certificate in Secret %s; it expires at %s", self._name, wanted.serving.ends)
             self._renewals.append(self._clock.monotonic())
         self.informer.store.observe(answer)
 

@@ -94,7 +94,7 @@ class Authority:
         issuer = _read(self.pair.certificate)
         signer = serialization.load_pem_private_key(self.pair.key, None)
         if not isinstance(signer, ec.EllipticCurvePrivateKey):
-            raise ValueError("the authority's key is of a kind that is not made here")  # noqa: TRY004
+            raise ValueError("the CA's key is not an elliptic curve key")  # noqa: TRY004
         key = ec.generate_private_key(ec.SECP256R1())
         life = min(life, issuer.not_valid_after_utc - now)
         certificate = (

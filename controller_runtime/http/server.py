@@ -115,7 +115,9 @@ def _guarded(
         try:
             verdict = await authorizer.judge(token.strip())
         except (ApiError, TransportError, ValueError) as error:
-            return web.Response(status=503, text=f"the API server could not be asked: {type(error).__name__}\n")
+            return web.Response(
+                status=503, text=f"cannot check the token with the API server: {type(error).__name__}\n"
+            )
         match verdict:
             case Verdict.ALLOWED:
                 return await handle(request)

@@ -51,7 +51,7 @@ def check_pair(*, certificate: bytes, key: bytes) -> None:
     try:
         _load(_new_context(), key + b"\n" + certificate)
     except (ssl.SSLError, OSError, ValueError) as error:
-        raise CertificateError(f"key and certificate do not belong together, or cannot be read: {error}") from error
+        raise CertificateError(f"the key and the certificate do not match, or cannot be read: {error}") from error
 
 
 def self_signed(common_name: str) -> ServerTls:
@@ -95,4 +95,4 @@ def _load(context: ssl.SSLContext, pem: bytes) -> None:
 
 def _no_password() -> bytes:
     # OpenSSL would ask on the terminal.
-    raise ValueError("the key is encrypted; give one that is not")
+    raise ValueError("the key is encrypted; provide an unencrypted key")

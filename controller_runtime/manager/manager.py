@@ -125,16 +125,16 @@ class Manager:
     def _open(self, stage: Stage, root: anyio.abc.TaskGroup) -> StageGroup:
         group = self._groups[stage] = StageGroup(stage, self._parts[stage], on_failure=self._on_failure(stage))
         root.start_soon(group.run, name=f"stage {stage.name}")
-        _logger.debug("stage %s starts", stage.name)
+        _logger.debug("starting stage %s", stage.name)
         return group
 
     async def _lead_once(self, elector: Elector, root: anyio.abc.TaskGroup) -> None:
         """Wait for the lease, run the LEADER stage while it is held, then stop the stage."""
         await elector.wait_leading()
-        _logger.info("this process leads")
+        _logger.info("this process is now the leader")
         group = self._open(Stage.LEADER, root)
         reason = await elector.wait_lost()
-        _logger.warning("this process does not lead any more: %s", reason)
+        _logger.warning("this process is no longer the leader: %s", reason)
         now = self._clock.monotonic()
         seconds = max(_LEAST_STOP_SECONDS, elector.fence.expires_at - _EXIT_BEFORE_EXPIRY_SECONDS - now)
         if not await group.stop(seconds):
@@ -175,11 +175,13 @@ class Manager:
         share = (deadline - self._clock.monotonic()) * (1.0 if stage is Stage.HTTP else 0.75)
         ended = await group.stop(share)
         if not ended:
-            _logger.error("stage %s does not end: %s", stage.name, ", ".join(group.still_running))
+            _logger.error(
+                "stage %s did not stop in time; still running: %s", stage.name, ", ".join(group.still_running)
+            )
         return ended
 
     def _exit_now(self, reason: str) -> None:
-        _logger.critical("the process ends at once: %s", reason)
+        _logger.critical("exiting immediately: %s", reason)
         self._failed = True
         for handler in logging.getLogger().handlers:
             handler.flush()

@@ -47,7 +47,7 @@ class Health:
 
 def _add(checks: dict[str, Check], name: str, check: Check) -> None:
     if name in checks:
-        raise ValueError(f"there is a check named {name!r} already")
+        raise ValueError(f"a check named {name!r} already exists")
     checks[name] = check
 
 
@@ -84,5 +84,5 @@ def _run(name: str, check: Check) -> str | None:
     try:
         return check()
     except Exception:
-        _logger.exception("the check %s could not be made", name)
-        return "the check could not be made"
+        _logger.exception("the check %s raised an error", name)
+        return "the check raised an error; see the log"

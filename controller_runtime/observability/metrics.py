@@ -61,7 +61,7 @@ class RuntimeMetrics:
         )
         self._request_seconds = Histogram(
             "rest_client_request_duration_seconds",
-            "How long requests to the API server took.",
+            "Duration of requests to the API server.",
             ("verb",),
             buckets=_REQUEST_BUCKETS,
             registry=self.registry,
@@ -71,14 +71,14 @@ class RuntimeMetrics:
             self._request_seconds.labels(method)
         self._certificates = Gauge(
             "controller_runtime_py_certificate_expiry_timestamp_seconds",
-            "When the certificate of a server of ours ends, in seconds since the epoch.",
+            "When the server's certificate expires, in seconds since the epoch.",
             ("server",),
             registry=self.registry,
         )
         self.webhooks = _Webhooks(self.registry)
         self._lag = Histogram(
             "controller_runtime_py_loop_lag_seconds",
-            "How much later than asked the event loop called back.",
+            "How late the event loop ran a scheduled callback.",
             buckets=_LAG_BUCKETS,
             registry=self.registry,
         )
@@ -123,22 +123,28 @@ class _ControllerFamilies:
         def counter(name: str, text: str, *labels: str) -> Counter:
             return Counter(f"controller_runtime_{name}", text, ("controller", *labels), registry=registry)
 
-        self.results = counter("reconcile_total", "Passes by result.", "result")
-        self.errors = counter("reconcile_errors_total", "Passes that failed.")
-        self.terminal = counter("terminal_reconcile_errors_total", "Passes that failed for good.")
-        self.timeouts = counter("reconcile_timeouts_total", "Passes that were cancelled because they took too long.")
+        self.results = counter("reconcile_total", "Reconciles by result.", "result")
+        self.errors = counter("reconcile_errors_total", "Reconciles that failed.")
+        self.terminal = counter("terminal_reconcile_errors_total", "Reconciles that failed and are not retried.")
+        self.timeouts = counter("reconcile_timeouts_total", "Reconciles that timed out and were cancelled.")
         self.seconds = Histogram(
             "controller_runtime_reconcile_time_seconds",
-            "How long passes took.",
+            "Duration of reconciles.",
             ("controller",),
             buckets=RECONCILE_BUCKETS,
             registry=registry,
         )
         self.most = Gauge(
-            "controller_runtime_max_concurrent_reconciles", "Workers there are.", ("controller",), registry=registry
+            "controller_runtime_max_concurrent_reconciles",
+            "Maximum number of concurrent reconciles.",
+            ("controller",),
+            registry=registry,
         )
         self.active = Gauge(
-            "controller_runtime_active_workers", "Workers that are busy.", ("controller",), registry=registry
+            "controller_runtime_active_workers",
+            "Workers that are running a reconcile.",
+            ("controller",),
+            registry=registry,
         )
 
 
@@ -183,8 +189,8 @@ class ControllerCounts:
 class _QueueFamilies:
     def __init__(self, registry: CollectorRegistry) -> None:
         labels = ("name", "controller")
-        self.adds = Counter("workqueue_adds_total", "Keys that became pending.", labels, registry=registry)
-        self.retries = Counter("workqueue_retries_total", "Adds with a delay.", labels, registry=registry)
+        self.adds = Counter("workqueue_adds_total", "Keys added to the queue.", labels, registry=registry)
+        self.retries = Counter("workqueue_retries_total", "Keys added with a delay.", labels, registry=registry)
         self.waited = Histogram(
             "workqueue_queue_duration_seconds",
             "How long keys were ready before a worker took them.",
@@ -194,7 +200,7 @@ class _QueueFamilies:
         )
         self.ran = Histogram(
             "workqueue_work_duration_seconds",
-            "How long workers had keys.",
+            "How long workers took to process a key.",
             labels,
             buckets=QUEUE_BUCKETS,
             registry=registry,
@@ -241,7 +247,7 @@ class _Election:
             "leader_election_master_status", "1 while this process holds the lease.", ("name",), registry=registry
         )
         self._slow = Counter(
-            "leader_election_slowpath_total", "Renewals that met a conflict.", ("name",), registry=registry
+            "leader_election_slowpath_total", "Lease renewals that hit a conflict.", ("name",), registry=registry
         )
 
     def leading(self, *, name: str, is_leader: bool) -> None:
@@ -259,10 +265,13 @@ class _Events:
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._written = Counter(
-            "controller_runtime_py_events_written_total", "Writes of events that succeeded.", registry=registry
+            "controller_runtime_py_events_written_total", "Successful writes of events.", registry=registry
         )
         self._dropped = Counter(
-            "controller_runtime_py_events_dropped_total", "Events given up.", ("reason",), registry=registry
+            "controller_runtime_py_events_dropped_total",
+            "Events that were dropped, by reason.",
+            ("reason",),
+            registry=registry,
         )
         for reason in _DROPS:
             self._dropped.labels(reason)
@@ -282,15 +291,21 @@ class _Webhooks:
     def __init__(self, registry: CollectorRegistry) -> None:
         self._total = Counter(
             "controller_runtime_webhook_requests_total",
-            "Reviews by HTTP status.",
+            "Admission requests by HTTP status.",
             ("webhook", "code"),
             registry=registry,
         )
         self._seconds = Histogram(
-            "controller_runtime_webhook_latency_seconds", "How long reviews took.", ("webhook",), registry=registry
+            "controller_runtime_webhook_latency_seconds",
+            "Duration of admission requests.",
+            ("webhook",),
+            registry=registry,
         )
         self._open = Gauge(
-            "controller_runtime_webhook_requests_in_flight", "Reviews being judged.", ("webhook",), registry=registry
+            "controller_runtime_webhook_requests_in_flight",
+            "Admission requests in progress.",
+            ("webhook",),
+            registry=registry,
         )
 
     def served(self, path: str) -> None:
@@ -330,12 +345,14 @@ class _Scraped(Collector):
 
     def _of_queues(self) -> Iterator[Metric]:
         labels = ("name", "controller")
-        depth = GaugeMetricFamily("workqueue_depth", "Keys that are ready.", labels=(*labels, "priority"))
+        depth = GaugeMetricFamily("workqueue_depth", "Keys ready to be processed.", labels=(*labels, "priority"))
         unfinished = GaugeMetricFamily(
-            "workqueue_unfinished_work_seconds", "How long all keys in work have been out, added up.", labels=labels
+            "workqueue_unfinished_work_seconds", "Total running time of the reconciles in progress.", labels=labels
         )
         longest = GaugeMetricFamily(
-            "workqueue_longest_running_processor_seconds", "The longest a key in work has been out.", labels=labels
+            "workqueue_longest_running_processor_seconds",
+            "Running time of the oldest reconcile in progress.",
+            labels=labels,
         )
         for names, queue in self.queues.items():
             for priority, count in ({0: 0} | dict(queue.depths())).items():
@@ -349,13 +366,15 @@ class _Scraped(Collector):
         prefix = "controller_runtime_py"
         labels = ("resource",)
         objects = GaugeMetricFamily(f"{prefix}_cached_objects", "Objects in the cache.", labels=labels)
-        relists = CounterMetricFamily(f"{prefix}_relists", "Full lists, the first one included.", labels=labels)
+        relists = CounterMetricFamily(f"{prefix}_relists", "Full lists, including the first.", labels=labels)
         restarts = CounterMetricFamily(
-            f"{prefix}_watch_restarts", "Watches that ended by a fault.", labels=("resource", "reason")
+            f"{prefix}_watch_restarts", "Watches that ended with an error.", labels=("resource", "reason")
         )
-        unreadable = CounterMetricFamily(f"{prefix}_undecodable_objects", "Objects that were put aside.", labels=labels)
+        unreadable = CounterMetricFamily(
+            f"{prefix}_undecodable_objects", "Objects that could not be decoded.", labels=labels
+        )
         silence = GaugeMetricFamily(
-            f"{prefix}_watch_silence_seconds", "Seconds since the server last sent anything.", labels=labels
+            f"{prefix}_watch_silence_seconds", "Seconds since the watch last received anything.", labels=labels
         )
         now = self._clock.monotonic()
         for resource, cache in self.caches.items():

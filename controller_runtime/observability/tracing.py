@@ -57,12 +57,12 @@ def set_up_tracing(
         variables.get("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL") or variables.get("OTEL_EXPORTER_OTLP_PROTOCOL") or _PROTOCOL
     )
     if protocol.strip().lower() != _PROTOCOL:
-        _logger.warning("OTEL_EXPORTER_OTLP_PROTOCOL=%s is not known here: traces are sent by %s", protocol, _PROTOCOL)
+        _logger.warning("OTEL_EXPORTER_OTLP_PROTOCOL=%s is not supported; sending traces with %s", protocol, _PROTOCOL)
     names = {"service.name": service_name, "service.version": service_version, "service.instance.id": service_instance}
     try:
         return _sdk(names)
     except (ValueError, RuntimeError) as error:
-        raise TracingError(f"the OTEL_* variables are refused: {error}") from error
+        raise TracingError(f"the OTEL_* variables are invalid: {error}") from error
 
 
 def _is_wanted(variables: Mapping[str, str]) -> bool:

@@ -160,5 +160,5 @@ def _store(tokens: Mapping[str, str], path: Path, user: str) -> None:
             Path(new.name).replace(real)
     except (OSError, yaml.YAMLError, LookupError, TypeError, StopIteration) as error:
         _logger.warning(
-            "the renewed OIDC tokens were not saved in %s: %s", path, getattr(error, "strerror", "it changed")
+            "the renewed OIDC tokens were not saved in %s: %s", path, getattr(error, "strerror", "the file has changed")
         )

@@ -140,7 +140,7 @@ class Credentials:
             except ConfigError as error:
                 if self._clock.monotonic() >= self._ends:
                     raise
-                _logger.warning("the credential could not be renewed and stays in use until it ends: %s", error)
+                _logger.warning("the credential could not be renewed and stays in use until it expires: %s", error)
                 self._next_read = self._clock.monotonic() + 10.0
 
     async def _renew_now(self) -> None:
@@ -245,7 +245,7 @@ def _pems(config: ClientConfig, answered: tuple[str, str] | None) -> tuple[str |
     if authorities is not None and not _CERTIFICATE.search(authorities):
         # An empty CA must not fall back to the system's CAs.
         where = config.ca_file or "certificate-authority-data"
-        raise ValueError(f"the certificate authority ({where}) holds no certificate; give one in PEM, or leave it out")
+        raise ValueError(f"the certificate authority ({where}) contains no certificate; provide one in PEM, or omit it")
     if answered is not None or not (config.cert_file or config.cert_pem) or not (config.key_file or config.key_pem):
         return authorities, answered
     return authorities, (_read(config.cert_file, config.cert_pem) or "", _read(config.key_file, config.key_pem) or "")

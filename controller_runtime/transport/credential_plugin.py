@@ -60,7 +60,9 @@ class CredentialPlugin:
             async with asyncio.timeout(None if self.attended else UNATTENDED_TIMEOUT):
                 output, _ = await child.communicate()
         except TimeoutError:
-            raise self._error(f"did not finish within {UNATTENDED_TIMEOUT:g} s; it may wait for a sign-in") from None
+            raise self._error(
+                f"did not finish within {UNATTENDED_TIMEOUT:g} s; it may be waiting for a sign-in"
+            ) from None
         finally:
             await self._end(child)
         if child.returncode != 0:

@@ -183,7 +183,7 @@ class Exchange:
             if flight.pool is not None:
                 await self._doubt(flight.pool)
             raise TransportError(
-                f"{method} {path}: no answer within {timeout:g} s", sent=None if flight.sent else False
+                f"{method} {path}: no response within {timeout:g} s", sent=None if flight.sent else False
             ) from error
 
     def _open_pool(self) -> "_Pool":
@@ -335,7 +335,7 @@ class Exchange:
             except (aiohttp.ClientError, *SOCKS_ERRORS) as error:
                 raise self._no_answer(flight, error) from error
             except TimeoutError as error:
-                raise TransportError(f"watch {path}: no answer within {DEFAULT_TIMEOUT:g} s", sent=None) from error
+                raise TransportError(f"watch {path}: no response within {DEFAULT_TIMEOUT:g} s", sent=None) from error
             except OSError as error:
                 raise self._no_answer(flight, error) from error
             finally:
@@ -365,7 +365,9 @@ class Exchange:
         try:
             return await self._credentials.rejected(flight.authorization)
         except ConfigError as error:
-            _logger.warning("%s %s was answered with 401, and: %s", flight.method, flight.path, error)
+            _logger.warning(
+                "%s %s returned 401, and the credential cannot be renewed: %s", flight.method, flight.path, error
+            )
             return False
 
     def _tls(self, flight: "_Flight") -> ssl.SSLContext | bool:

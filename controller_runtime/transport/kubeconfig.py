@@ -168,7 +168,7 @@ def _stored_server(merged: Kubeconfig, chosen: Context) -> str:
 def _cluster(stored: Cluster, flags: Overrides) -> Cluster:
     cluster = copy.copy(stored)
     if flags.insecure_skip_tls_verify and flags.certificate_authority:
-        raise ConfigError("--certificate-authority and --insecure-skip-tls-verify exclude each other; remove one")
+        raise ConfigError("--certificate-authority and --insecure-skip-tls-verify cannot be combined; remove one")
     if flags.insecure_skip_tls_verify or flags.certificate_authority:
         cluster.insecure_skip_tls_verify = flags.insecure_skip_tls_verify
         cluster.certificate_authority, cluster.certificate_authority_data = flags.certificate_authority, None
@@ -283,14 +283,16 @@ def _pem(data: str, name: str) -> str:
     except ValueError:
         text = ""
     if "-----BEGIN" not in text:
-        raise ConfigError(f"{name} is not PEM encoded in base64; correct it, or leave it out")
+        raise ConfigError(f"{name} is not base64-encoded PEM; fix it or remove it")
     return text
 
 
 def _impersonation(user: User) -> tuple[tuple[str, str], ...]:
     headers = tuple(_impersonation_headers(user))
     if headers and not user.as_user:
-        raise ConfigError("impersonating a group, UID or extra field needs a user too; add --as, or `as`")
+        raise ConfigError(
+            "impersonating a group, UID or extra field needs a user too; add --as, or `as` in the kubeconfig"
+        )
     if not all(value.isprintable() for _, value in headers):
         raise ConfigError("a name to impersonate contains a control character; remove it")
     return headers

@@ -12,7 +12,7 @@ import yaml
 
 from controller_runtime.transport.errors import ConfigError
 
-COMPARE: Final = "compare it with what `kubectl config view` shows"
+COMPARE: Final = "check it with `kubectl config view`"
 
 
 class Extension(msgspec.Struct, frozen=True):

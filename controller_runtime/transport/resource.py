@@ -30,14 +30,14 @@ class Resource:
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         if namespace:
             if not self.namespaced:
-                raise ValueError(f"{self.plural} live in no namespace, yet {namespace!r} was given")
+                raise ValueError(f"{self.plural} are cluster-scoped, but the namespace {namespace!r} was given")
             root = f"{root}/namespaces/{quote(namespace, safe='')}"
         elif self.namespaced and name is not None:
             raise ValueError(f"{self.plural} {name!r} needs a namespace")
         path = f"{root}/{self.plural}"
         if name is not None:
             if not name or name in {".", ".."}:
-                raise ValueError(f"{name!r} is no name for one of {self.plural}")
+                raise ValueError(f"{name!r} is not a valid name for {self.plural}")
             path = f"{path}/{quote(name, safe='')}"
         return f"{path}/{subresource}" if subresource else path
 

@@ -349,7 +349,7 @@ class Reflector(Generic[Decoded]):
             async with asyncio.timeout(max(patience, 0.0)):
                 chunk = await stream.chunk()
         except TimeoutError:
-            return self._failed(Fault.STALLED, f"nothing came for {patience:.0f} s")
+            return self._failed(Fault.STALLED, f"received nothing for {patience:.0f} s")
         except TransportError as error:
             return self._failed(Fault.CUT, error)
         if chunk:
@@ -373,7 +373,7 @@ class Reflector(Generic[Decoded]):
                 self._bookmarked = True
                 return Bookmark(metadata.resource_version, metadata.annotations.get(_END_OF_LIST) == "true")
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            return self._failed(Fault.OTHER, f"a line is no watch event: {error}")
+            return self._failed(Fault.OTHER, f"received a line that is not a watch event: {error}")
         if event.type not in ("ADDED", "MODIFIED", "DELETED"):
             # The object is a Status, not the watched kind (trap 1).
             status = decode_status(event.object)
@@ -429,7 +429,7 @@ class Reflector(Generic[Decoded]):
         self.last_progress = self._clock.monotonic()
         if self._absent:
             self._absent = False
-            _logger.log(logging.DEBUG if self._optional else logging.INFO, "%s: served now", self._resource)
+            _logger.log(logging.DEBUG if self._optional else logging.INFO, "%s can now be watched", self._resource)
 
     def _failed(self, fault: Fault, error: object) -> Failed:
         self.counts[fault.value] += 1
@@ -439,7 +439,7 @@ class Reflector(Generic[Decoded]):
             if not self._absent:
                 _logger.log(
                     logging.DEBUG if self._optional and isinstance(error, Absent) else logging.WARNING,
-                    "%s cannot be watched, tried again every few seconds until it is installed and allowed: %s",
+                    "%s cannot be watched; retrying until the resource is installed and RBAC allows it: %s",
                     self._resource,
                     error,
                 )

@@ -128,14 +128,12 @@ class CaBundle:
         try:
             answer = await self._client.patch(informer.resource, meta.name, [*tests, *steps], PatchType.JSON)
         except (ApiError, TransportError) as error:
-            if isinstance(
-                error, NotFound | Conflict | Invalid
-            ):  # deleted or changed meanwhile; the watch delivers the current state
-                return True
-            _logger.warning("%s %s cannot be given the CA bundle: %s", informer.resource.kind, meta.name, error)
+            if isinstance(error, NotFound | Conflict | Invalid):
+                return True  # deleted or changed meanwhile; the watch delivers the current state
+            _logger.warning("cannot write the CA bundle to %s %s: %s", informer.resource.kind, meta.name, error)
             return False
         informer.store.observe(answer)
-        _logger.info("%s %s has the CA bundle", informer.resource.kind, meta.name)
+        _logger.info("wrote the CA bundle to %s %s", informer.resource.kind, meta.name)
         return True
 
 

@@ -63,7 +63,7 @@ class Webhooks:
     def add(self, path: str, handler: Handler) -> None:
         """Serve `handler` at `path`. Raises ValueError if the path is taken or does not begin with `/`."""
         if not path.startswith("/") or path in self._handlers:
-            raise ValueError(f"{path!r} is taken, or does not begin with /")
+            raise ValueError(f"{path!r} is already registered, or does not begin with /")
         self._handlers[path] = handler
         self._metrics.served(path)
 
@@ -105,10 +105,8 @@ class Webhooks:
         except TimeoutError:
             if review is None:
                 return _refusal(408, "the review did not arrive in time")
-            _logger.warning(
-                "%s: %s %s was not judged within %g s", request.path, review.operation, review.name, seconds
-            )
-            answer = deny(f"it could not be checked within {seconds:g} s; try again", code=504, reason="Timeout")
+            _logger.warning("%s: %s %s timed out after %g s", request.path, review.operation, review.name, seconds)
+            answer = deny(f"the webhook timed out after {seconds:g} s; try again", code=504, reason="Timeout")
         return web.Response(body=encode_answer(review, answer), content_type="application/json")
 
     async def _body(self, request: web.Request) -> bytes:
@@ -129,7 +127,7 @@ class Webhooks:
                 if size > MAX_BODY:
                     raise _too_large()
                 if self._buffered > MAX_BUFFERED:
-                    raise web.HTTPServiceUnavailable(text="too many reviews at once; try again")
+                    raise web.HTTPServiceUnavailable(text="too many concurrent reviews; try again")
         finally:
             self._buffered -= size
         return b"".join(parts)
@@ -144,7 +142,7 @@ async def _judged(handler: Handler, review: AdmissionRequest, path: str) -> Admi
         raise  # a timeout inside the handler is treated like the overall timeout
     except Exception:
         _logger.exception("%s: %s of %s failed", path, review.operation, review.name)
-        return deny("it could not be checked: the webhook failed; its log says why", code=500, reason="InternalError")
+        return deny("the webhook failed with an internal error; see its log", code=500, reason="InternalError")
 
 
 def _too_large() -> web.HTTPException:

@@ -226,13 +226,13 @@ def _head_of(body: bytes) -> _Head:
     try:
         return _head.decode(body)
     except _UNREADABLE as error:
-        raise ReviewError(f"the body is no AdmissionReview in JSON: {error}") from error
+        raise ReviewError(f"the body is not an AdmissionReview in JSON: {error}") from error
 
 
 def _check(head: _Head) -> None:
     if head.kind != KIND or head.api_version != API_VERSION:
         found = f"{head.api_version or '(no apiVersion)'} {head.kind or '(no kind)'}"
-        raise ReviewError(f"the body is {found[:200]}; only {API_VERSION} {KIND} is answered")
+        raise ReviewError(f"the body is {found[:200]}; only {API_VERSION} {KIND} is supported")
 
 
 def encode_answer(request: AdmissionRequest, answer: Admitted) -> bytes:
@@ -268,7 +268,7 @@ def _within_limit(warnings: Sequence[str]) -> list[str]:
     kept: list[str] = []
     left = _MOST_WARNING_CHARACTERS
     for index, warning in enumerate(warnings):
-        more = f"and {len(warnings) - index} more warnings"
+        more = f"and {len(warnings) - index} more warning{'' if index == len(warnings) - 1 else 's'}"
         if len(warning) + len(more) > left:
             return [*kept, more]
         left -= len(warning)

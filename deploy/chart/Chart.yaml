@@ -1,6 +1,6 @@
 apiVersion: v2
 name: nodewright
-description: A Kubernetes operator that changes nodes in batches, once per host, unattended and explainable.
+description: A Kubernetes operator that rolls out host changes to nodes in batches, with drains and reboots.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,16 +1,17 @@
-# Every value is checked by values.schema.json: a misspelt one is refused. docs/chart.md explains them all.
+# values.schema.json validates every value and rejects unknown ones. docs/chart.md explains them.
 
-# The checkout's default names of the operator and agent images are not published: see docs/chart.md.
+# The default operator and agent images are not published. Build your own: see docs/chart.md.
 image:
   repository: ghcr.io/nvidia/nodewright/operator
-  tag: "" # the chart's appVersion
-  digest: "" # sha256:…, wins over the tag
+  tag: "" # default: the chart's appVersion
+  digest: "" # sha256:…; overrides the tag
   pullPolicy: IfNotPresent
-imagePullSecrets: [] # names, for the operator's own pods
+imagePullSecrets: [] # Secret names, for the operator's pods
 
-replicas: 2 # one leads, the other's caches are warm
+replicas: 2 # a leader, and a standby with warm caches
 
-# The operator's settings (docs/operator.md), each by the name of its variable: JOB_BACKOFF_LIMIT is jobBackoffLimit. What is not set has the operator's default.
+# The operator's settings (docs/operator.md). Each is named after its variable: jobBackoffLimit sets
+# JOB_BACKOFF_LIMIT. Unset values use the operator's defaults.
 agentImage: ghcr.io/nvidia/nodewright/agent:6.4.2
 # defaultInterval: 10m
 # planInterval: 50ms
@@ -30,28 +31,28 @@ agentImage: ghcr.io/nvidia/nodewright/agent:6.4.2
 # jobRetain: 4000
 # enableWebhooks: true
 # webhookPort: ":9443"
-# webhookCertFile: /certificates/webhooks/tls.crt # with extraVolumes; made by the operator if unset
+# webhookCertFile: /certificates/webhooks/tls.crt # mount it with extraVolumes; generated if unset
 # webhookKeyFile: /certificates/webhooks/tls.key
 # legacyCleanupDelay: 24h
 # publishLegacyMetrics: true
 # leaderElect: true
 # metricsPort: ":8443"
 # metricsSecure: true
-# metricsCertFile: /certificates/metrics/tls.crt # likewise
+# metricsCertFile: /certificates/metrics/tls.crt # mount it with extraVolumes; generated if unset
 # metricsKeyFile: /certificates/metrics/tls.key
 # probePort: ":8081"
 # logLevel: info
 # logFormat: json
-# hookEndpointsFile: /my/endpoints.yaml # with extraVolumes, instead of hookEndpoints
+# hookEndpointsFile: /my/endpoints.yaml # mount it with extraVolumes; use instead of hookEndpoints
 
-hookEndpoints: {} # the endpoints that spec.hooks may name: docs/hooks.md
+hookEndpoints: {} # the endpoints that spec.hooks may call; see docs/hooks.md
 #  change-desk: {url: "https://desk.example.com/nodes", caFile: /hooks/ca.pem, tokenFile: /hooks/token}
 #  team-chat: {urlFile: /hooks/chat-url, format: slack}
 hookSecret: "" # a Secret whose keys appear as files in /hooks
 
-extraVolumes: [] # as in a pod: certificates that somebody else makes
+extraVolumes: [] # pod volumes, for example for your own certificates
 extraVolumeMounts: []
-extraEnv: [] # as in a container: OTEL_EXPORTER_OTLP_ENDPOINT and the like
+extraEnv: [] # environment variables, such as OTEL_EXPORTER_OTLP_ENDPOINT
 
 resources:
   requests:
@@ -62,30 +63,30 @@ resources:
 
 priorityClassName: system-cluster-critical
 hostNetwork: false # for an API server that cannot reach pods, as on EKS with an overlay network
-nodeSelector: {} # besides kubernetes.io/os: linux
-# In these three, each field replaces the chart's default for that field.
-affinity: {} # default: podAntiAffinity that prefers a node for each replica
+nodeSelector: {} # in addition to kubernetes.io/os: linux
+# In the next three values, each field replaces the chart's default for that field.
+affinity: {} # default: podAntiAffinity that prefers a separate node for each replica
 podSecurityContext: {} # default: runAsNonRoot, runAsUser and runAsGroup 65532, seccompProfile RuntimeDefault
 securityContext: {} # default: no privilege escalation, a read-only root file system, no capabilities
-tolerations: [] # besides those for cordons and the runtime-required taint
+tolerations: [] # in addition to those for cordons and the runtime-required taint
 spreadOverZones: true
 podLabels: {}
 podAnnotations: {}
 
 crds:
-  install: true # as templates, so that an upgrade of the release upgrades them
-  keep: true # when the release is uninstalled: with the CRDs go all NodeWrights
+  install: true # installed as templates, so that helm upgrade also upgrades them
+  keep: true # keep the CRDs on uninstall; deleting them deletes all NodeWrights
 
 serviceAccount:
   annotations: {}
 
 packageServiceAccount:
-  create: false # named by packageServiceAccountName, else nodewright-package
+  create: false # its name is packageServiceAccountName, by default nodewright-package
 
 openshift:
   enabled: false # no fixed user for the operator; package pods get an account that may use the privileged SCC
 
-limitRange: # for every container in the namespace that sets no resources
+limitRange: # default resources for containers in the namespace that set none
   enabled: false
   default: {} # cpu: 500m, memory: 512Mi
   defaultRequest: {} # cpu: 250m, memory: 256Mi
@@ -94,24 +95,24 @@ podDisruptionBudget:
   enabled: true
 networkPolicy:
   enabled: true
-  egress: # rules as in a NetworkPolicy; if any is set, the operator reaches only these and DNS
+  egress: # NetworkPolicy rules; if any is set, the operator can reach only these destinations and DNS
     apiServer: []
     hookEndpoints: []
 
 monitoring:
-  serviceMonitor: # needs the kinds of the Prometheus operator
+  serviceMonitor: # needs the Prometheus operator's CRDs
     enabled: false
     labels: {}
     interval: 30s
-    tokenSecret: "" # a Secret with the key `token`; empty: the chart creates one
-  podMonitor: # instead of the ServiceMonitor: each replica by its own address
+    tokenSecret: "" # a Secret with the key `token`; if empty, the chart creates one
+  podMonitor: # an alternative to the ServiceMonitor; scrapes each pod directly
     enabled: false
     labels: {}
     interval: 30s
   prometheusRule:
     enabled: false
     labels: {}
-  dashboard: # a ConfigMap that Grafana's sidecar finds by the label
+  dashboard: # a ConfigMap that Grafana's sidecar finds by its labels
     enabled: false
     labels:
       grafana_dashboard: "1"

@@ -1,5 +1,5 @@
-# All but the operator's own pods: the namespace, CRDs, the service account and exactly the rights the operator uses.
-# For an operator that runs outside the cluster, under a token of that account: tests, the playground, development.
+# Everything except the operator's pods: the namespace, the CRDs, the service account and its minimal RBAC rules.
+# Apply this alone to run the operator outside the cluster with that account's token, as tests and the playground do.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# Prometheus alert rules of NodeWright (OBS-7); what each means and what to do is in docs/alerts.md, a section by the alert's name.
-# The operator's numbers come from whoever leads, so that each is joined over replicas before it is looked at.
+# NodeWright's Prometheus alert rules (OBS-7). docs/alerts.md has a section for each, with its meaning and the fix.
+# Only the leader exports rollout metrics, and the leader can change, so the rules aggregate over replicas.
 groups:
   - name: nodewright-rollouts
     rules:
@@ -9,7 +9,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "NodeWright {{ $labels.nodewright_name }} goes on only when a person does something"
+          summary: "NodeWright {{ $labels.nodewright_name }} is stalled and needs your action"
           runbook: docs/alerts.md#nodewrightrolloutstalled
       - alert: NodeWrightRolloutStopped
         expr: max by (nodewright_name, compartment_name) (nodewright_rollout_should_stop) == 1
@@ -17,7 +17,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Compartment {{ $labels.compartment_name }} of NodeWright {{ $labels.nodewright_name }} stopped after failed batches"
+          summary: >-
+            Compartment {{ $labels.compartment_name }} of NodeWright {{ $labels.nodewright_name }} stopped after
+            failed batches
           runbook: docs/alerts.md#nodewrightrolloutstopped
       - alert: NodeWrightRolloutHalted
         expr: max by (nodewright_name) (nodewright_rollout_halted) == 1
@@ -25,7 +27,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "NodeWright {{ $labels.nodewright_name }} is halted: more nodes have failed than health.maxFailed allows"
+          summary: >-
+            NodeWright {{ $labels.nodewright_name }} is halted: more nodes have failed than health.maxFailed allows
           runbook: docs/alerts.md#nodewrightrollouthalted
       - alert: NodeWrightNodesErroring
         expr: max by (nodewright_name) (nodewright_node_status_count{status="erroring"}) > 0
@@ -33,7 +36,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} nodes of NodeWright {{ $labels.nodewright_name }} are erroring"
+          summary: "NodeWright {{ $labels.nodewright_name }} has erroring nodes: {{ $value }}"
           runbook: docs/alerts.md#nodewrightnodeserroring
       - alert: NodeWrightDrainBlocked
         expr: max by (nodewright_name) (nodewright_condition{type="DrainBlocked"}) == 1
@@ -41,7 +44,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Drains of NodeWright {{ $labels.nodewright_name }} have been blocked for half an hour"
+          summary: "Drains of NodeWright {{ $labels.nodewright_name }} have been blocked for 30 minutes"
           runbook: docs/alerts.md#nodewrightdrainblocked
       - alert: NodeWrightNodesHeld
         expr: >-
@@ -51,7 +54,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} nodes of NodeWright {{ $labels.nodewright_name }} have been held for half an hour: {{ $labels.reason }}"
+          summary: >-
+            NodeWright {{ $labels.nodewright_name }} has had nodes blocked by {{ $labels.reason }} for 30 minutes:
+            {{ $value }}
           runbook: docs/alerts.md#nodewrightnodesheld
       - alert: NodeWrightNoProgress
         expr: >-
@@ -63,10 +68,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "NodeWright {{ $labels.nodewright_name }} is in progress and completed no node in three hours"
+          summary: "NodeWright {{ $labels.nodewright_name }} is in progress, but no node completed in 3 hours"
           runbook: docs/alerts.md#nodewrightnoprogress
       - alert: NodeWrightMaintenanceNoRoom
-        # A long rollout uses all room too, so a policy with a node in progress does not count.
+        # A long rollout also uses the whole budget, so a policy with a node in progress is excluded.
         expr: >-
           max by (policy_name) (max_over_time(nodewright_maintenance_room[10m])) == 0
           and max by (policy_name) (max_over_time(nodewright_maintenance_in_progress_nodes[10m])) == 0
@@ -74,7 +79,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "MaintenancePolicy {{ $labels.policy_name }} has had no room for a day"
+          summary: "MaintenancePolicy {{ $labels.policy_name }} has had no budget left for 24 hours"
           runbook: docs/alerts.md#nodewrightmaintenancenoroom
       - alert: NodeWrightStatusTruncated
         expr: max by (nodewright_name) (nodewright_condition{type="StatusTruncated"}) == 1
@@ -82,7 +87,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "The status of NodeWright {{ $labels.nodewright_name }} leaves nodes out to stay small enough for etcd"
+          summary: "The status of NodeWright {{ $labels.nodewright_name }} omits nodes to fit etcd's size limit"
           runbook: docs/alerts.md#nodewrightstatustruncated
   - name: nodewright-operator
     rules:
@@ -92,7 +97,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No replica of the operator leads: nothing is rolled out"
+          summary: "No operator replica is the leader, so no rollout makes progress"
           runbook: docs/alerts.md#nodewrightleadermissing
       - alert: NodeWrightTwoLeaders
         expr: sum by (name) (leader_election_master_status{name="nodewright-operator"}) > 1
@@ -100,7 +105,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} replicas of the operator say that they lead"
+          summary: "{{ $value }} operator replicas report that they are the leader"
           runbook: docs/alerts.md#nodewrighttwoleaders
       - alert: NodeWrightWebhookCertificateExpiring
         expr: min by (server) (controller_runtime_py_certificate_expiry_timestamp_seconds{server="webhooks"}) - time() < 7 * 24 * 3600
@@ -108,7 +113,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The webhooks' certificate ends in {{ $value | humanizeDuration }} and was not renewed"
+          summary: "The webhook certificate expires in {{ $value | humanizeDuration }} and has not been renewed"
           runbook: docs/alerts.md#nodewrightwebhookcertificateexpiring
       - alert: NodeWrightWatchRestarts
         expr: sum by (resource) (increase(controller_runtime_py_watch_restarts_total[15m])) > 15
@@ -116,14 +121,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The watch of {{ $labels.resource }} broke {{ $value | humanize }} times in a quarter of an hour"
+          summary: "The watch of {{ $labels.resource }} failed {{ $value | humanize }} times in 15 minutes"
           runbook: docs/alerts.md#nodewrightwatchrestarts
       - alert: NodeWrightPassesFail
-        # What keeps failing is tried again ever more rarely, at most 18 minutes apart.
+        # A failing reconcile is retried with backoff, at most 18 minutes apart.
         expr: sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller="nodewright"}[20m])) > 0
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: "Passes have been failing for an hour"
+          summary: "Reconciles have been failing for an hour"
           runbook: docs/alerts.md#nodewrightpassesfail

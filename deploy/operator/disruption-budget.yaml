@@ -1,4 +1,4 @@
-# Drains, our own too, take one replica at a time.
+# Drains, including the operator's own, evict one replica at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,6 +1,6 @@
-# Admission. The operator writes the CA bundle into both (it finds them by the label, and of their webhooks those that dial its Service) and again
-# if somebody clears it. An update that leaves the spec as it is does not come here, so that pausing, finalizers and deletion go on when no
-# replica answers.
+# The admission webhooks. The operator finds both configurations by label, writes the CA bundle to the webhooks that
+# call its Service, and restores it if it is cleared. Updates that leave the spec unchanged skip the webhooks, so
+# pausing, finalizers and deletion still work when no replica responds.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -128,7 +128,7 @@ webhooks:
     failurePolicy: Fail
     sideEffects: None
     timeoutSeconds: 10
-  # The legacy kinds, read-only; without their CRDs nothing comes here.
+  # Keeps the legacy kinds read-only. It is never called if their CRDs are not installed.
   - name: validate.skyhooks.skyhook.nvidia.com
     admissionReviewVersions: [v1]
     clientConfig:

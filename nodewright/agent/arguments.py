@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from nodewright.agent.errors import UsageError
+from nodewright.agent.words import counted
 
 STAGES: Final = ("apply", "config", "upgrade", "uninstall", "post-interrupt")
 """The modes that run steps; each has a check mode too."""
@@ -32,7 +33,8 @@ usage: nodewright-agent MODE ROOT_MOUNT COPY_DIR
        nodewright-agent interrupt ROOT_MOUNT COPY_DIR DATA
        nodewright-agent --version
 MODE: {", ".join(STAGES)}, or one of these with {CHECK}
-ROOT_MOUNT: where the host's root is mounted; without it: {LEGACY_ROOT_MOUNT}, and SKYHOOK_DATA_DIR is copied to COPY_DIR first
+ROOT_MOUNT: where the host's root is mounted. If omitted, it is {LEGACY_ROOT_MOUNT},
+            and SKYHOOK_DATA_DIR is copied to COPY_DIR first
 COPY_DIR: the package's directory on the host
 DATA: base64 of {{"type": "{"|".join(INTERRUPT_TYPES)}", "services": [NAME, ...]}}"""
 
@@ -70,17 +72,17 @@ class Invocation:
 def parse(arguments: Sequence[str]) -> Invocation:
     """Parse the arguments. Raises UsageError, which names the problem."""
     if not arguments:
-        raise UsageError("no MODE is given")
+        raise UsageError("MODE is missing")
     mode, rest = arguments[0], list(arguments[1:])
     if mode not in MODES and mode != INTERRUPT:
-        raise UsageError(f"there is no mode {mode!r}")
+        raise UsageError(f"unknown mode {mode!r}")
     data: str | None = None
     if mode == INTERRUPT:
         if len(rest) not in (2, 3):
-            raise UsageError(f"{INTERRUPT} takes ROOT_MOUNT COPY_DIR DATA, not {len(rest)} arguments")
+            raise UsageError(f"{INTERRUPT} takes ROOT_MOUNT COPY_DIR DATA, but got {counted(len(rest), 'argument')}")
         data = rest.pop()
     elif len(rest) not in (1, 2):
-        raise UsageError(f"{mode} takes ROOT_MOUNT COPY_DIR, not {len(rest)} arguments")
+        raise UsageError(f"{mode} takes ROOT_MOUNT COPY_DIR, but got {counted(len(rest), 'argument')}")
     legacy = len(rest) == 1
     root_mount, copy_dir = (LEGACY_ROOT_MOUNT, rest[0]) if legacy else rest
     for name, value in (("ROOT_MOUNT", root_mount), ("COPY_DIR", copy_dir)):
@@ -93,15 +95,15 @@ def _interrupt(data: str) -> Interrupt:
     try:
         decoded: Any = json.loads(base64.b64decode(data, validate=True))
     except (binascii.Error, ValueError, RecursionError) as error:
-        raise UsageError(f"DATA is not base64 of JSON: {error}") from error
+        raise UsageError(f"DATA is not base64-encoded JSON: {error}") from error
     if not isinstance(decoded, dict):
         raise UsageError("DATA is not a JSON object")
     kind, services = decoded.get("type"), decoded.get("services")
     if kind not in INTERRUPT_TYPES:
-        raise UsageError(f"DATA: type {kind!r} is none of {', '.join(INTERRUPT_TYPES)}")
+        raise UsageError(f"DATA: type {kind!r} is not one of {', '.join(INTERRUPT_TYPES)}")
     services = [] if services is None else services
     if not isinstance(services, list) or not all(isinstance(each, str) and each.strip() for each in services):
         raise UsageError("DATA: services is not a list of names")
     if any(each.startswith("-") or "\0" in each for each in services):
-        raise UsageError("DATA: the name of a service starts with '-'")
+        raise UsageError("DATA: a service name starts with '-'")
     return Interrupt(kind, tuple(services))

@@ -54,7 +54,8 @@ def load(directory: Path) -> PackageConfig:
     for name in config.expected_config_files:
         if not (directory / CONFIGMAPS_DIR / name).is_file():
             raise AgentError(
-                f"{FILE}: expected_config_files: {CONFIGMAPS_DIR}/{name} is not there: add the key {name} to the package's configMap"
+                f"{FILE}: expected_config_files: {CONFIGMAPS_DIR}/{name} is missing; "
+                f"add the key {name} to the package's configMap"
             )
     return config
 
@@ -65,7 +66,7 @@ def read(directory: Path) -> PackageConfig:
     try:
         text = path.read_text(ENCODING)
     except FileNotFoundError as error:
-        raise AgentError(f"{path} is not there: this is no package") from error
+        raise AgentError(f"{path} is missing, so this directory is not a package") from error
     except UnicodeDecodeError as error:
         raise AgentError(f"{path} cannot be read: {not_utf8(error)}") from error
     except OSError as error:
@@ -98,10 +99,10 @@ def _paths_that_lead_out(document: Mapping[str, Any]) -> list[str]:
         for index, step in enumerate(steps):
             path = PurePosixPath(step["path"])
             if path.is_absolute() or ".." in path.parts or "\0" in step["path"]:
-                found.append(f"modes.{mode}[{index}].path: {step['path']!r} leads out of {STEPS_DIR}/")
+                found.append(f"modes.{mode}[{index}].path: {step['path']!r} points outside {STEPS_DIR}/")
     for index, name in enumerate(document.get("expected_config_files", [])):
         if PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts:
-            found.append(f"expected_config_files[{index}]: {name!r} leads out of {CONFIGMAPS_DIR}/")
+            found.append(f"expected_config_files[{index}]: {name!r} points outside {CONFIGMAPS_DIR}/")
     return found
 
 

@@ -61,7 +61,7 @@ class History:
         if _is_history(document):
             return document  # type: ignore[no-any-return]
         kept = self._path.with_name(f"{self._path.name}.backup")
-        self._output.warn(f"the history {self._path} cannot be understood: it is kept as {kept.name}, a new one begins")
+        self._output.warn(f"the history {self._path} is invalid; renaming it to {kept.name} and starting a new one")
         durable.move(self._path, kept)
         return None
 

@@ -29,7 +29,7 @@ class Host:
     def __init__(self, root_mount: str) -> None:
         self.root = Path(root_mount).resolve()
         if not self.root.is_dir():
-            raise AgentError(f"ROOT_MOUNT {root_mount} is not a directory: mount the host's root there")
+            raise AgentError(f"ROOT_MOUNT {root_mount} is not a directory; mount the host's root there")
 
     @property
     def is_this_one(self) -> bool:
@@ -88,7 +88,7 @@ class Host:
         if path.is_dir():
             return
         if path.exists():
-            raise AgentError(f"{target} on the host is a file, and a directory in the package")
+            raise AgentError(f"{target} is a file on the host but a directory in the package")
         durable.make_directory(path)
         path.chmod(stat.S_IMODE(source.stat().st_mode))
 
@@ -96,7 +96,7 @@ class Host:
         # A file is written through the host's link; a link replaces the existing entry.
         path = self.path(target, follow_last=not source.is_symlink())
         if path.is_dir() and not path.is_symlink():
-            raise AgentError(f"{target} on the host is a directory, and a file in the package")
+            raise AgentError(f"{target} is a directory on the host but a file in the package")
         # Leave device files alone: the link of a masked unit points to /dev/null.
         if _same(source, path) or (path.exists() and not path.is_symlink() and not path.is_file()):
             return 0

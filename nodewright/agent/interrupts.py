@@ -81,10 +81,10 @@ class InterruptRun:
         """Run the commands that have not finished yet. Return whether all have now."""
         for name, command in _named_commands(self._interrupt):
             if self._is_finished(name):
-                self._output.say(f"{name}: {' '.join(command)}: finished before")
+                self._output.say(f"{name}: {' '.join(command)}: skipped, it already finished")
                 continue
             if self._shutdown.requested:
-                self._output.warn(f"{name}: not started, since the agent was asked to end")
+                self._output.warn(f"{name}: not started because the agent is shutting down")
                 return False
             with (
                 self._output.log_of(name),
@@ -175,7 +175,7 @@ class InterruptRun:
         boot_id = self._host.boot_id()
         before = _boot_id_in(pending)
         if before is None and complete.exists():
-            self._output.say(f"{name}: another agent saw that the host was restarted")
+            self._output.say(f"{name}: another agent already confirmed that the host was restarted")
             return True
         if before is None and self._lost_boot != boot_id:
             before = self._lost_boot
@@ -185,20 +185,20 @@ class InterruptRun:
             self._output.say(f"{name}: the host was restarted: its boot ID is now {boot_id}")
             return True
         if before == boot_id:
-            self._output.warn(f"{name}: the host was not restarted by the attempt before: its boot ID is the same")
+            self._output.warn(f"{name}: the previous attempt did not restart the host: its boot ID is unchanged")
         # Replace the marker atomically: the previous attempt may still shut the host down at any moment.
         durable.write(pending, f"{boot_id}\n")
         code = self._execute(name, command)
         # Keep the marker in every case: if the host reboots after all, the next attempt completes it.
         if self._shutdown.requested and code in _ENDED_BY_SHUTDOWN:
-            self._output.say(f"{name}: the host shuts down")
+            self._output.say(f"{name}: the host is shutting down")
             return True
         if code != 0:
             self._output.warn(f"{name}: {' '.join(command)} failed with exit code {code}")
             return False
         self._output.say(f"{name}: waiting {SHUTDOWN_SECONDS:.0f} s for the host to shut down")
         if self._shutdown.wait(SHUTDOWN_SECONDS):
-            self._output.say(f"{name}: the host shuts down")
+            self._output.say(f"{name}: the host is shutting down")
             return True
         self._output.warn(f"{name}: the host did not begin to shut down")
         return False
@@ -234,7 +234,7 @@ def _without_rerun(resource_id: str) -> str:
 
 def _markers(host: Host, root_dir: str, resource_id: str) -> Path:
     if resource_id in (".", "..") or "/" in resource_id:
-        raise AgentError(f"SKYHOOK_RESOURCE_ID {resource_id!r} cannot name a directory")
+        raise AgentError(f"SKYHOOK_RESOURCE_ID {resource_id!r} is not a valid directory name")
     return host.path(f"{root_dir}/interrupts/flags/{resource_id}")
 
 

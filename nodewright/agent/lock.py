@@ -52,13 +52,13 @@ class Lock:
                 file = stack.enter_context(self._path.open("a+b", buffering=0))
                 waited = not _taken(file)
                 if waited and not self._wait(file):
-                    self._output.warn("not started, since the agent was asked to end while it waited")
+                    self._output.warn("not started because the agent was stopped while waiting for the lock")
                     return False
             except OSError as error:
-                self._output.warn(f"{self._name} cannot be locked: {error.strerror}: going on without")
+                self._output.warn(f"{self._name} cannot be locked: {error.strerror}; continuing without the lock")
                 return run()
             if waited and _noted(file) == work:
-                self._output.say("the other agent has done the same: nothing is left to do")
+                self._output.say("the other agent already did this work; nothing to do")
                 return True
             _note(file, "")
             succeeded = run()
@@ -72,7 +72,7 @@ class Lock:
         while not _taken(file):
             if said is None or time.monotonic() - said >= SAY_EVERY:
                 said = time.monotonic()
-                self._output.say(f"waiting for another agent that works on {self._package} here: it holds {self._name}")
+                self._output.say(f"waiting for another agent of {self._package} to release the lock {self._name}")
             if self._shutdown.wait(_LOOK_EVERY):
                 return False
         return True
@@ -92,7 +92,7 @@ def alone(directory: Path, output: Output) -> Iterator[None]:
             while not _taken(descriptor):
                 if time.monotonic() - said >= SAY_EVERY:
                     said = time.monotonic()
-                    output.say(f"waiting for another agent that changes files here: it holds {directory}")
+                    output.say(f"waiting for another agent to release the lock on {directory}")
                 time.sleep(_LOOK_SOON)
         yield
 

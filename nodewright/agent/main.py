@@ -65,7 +65,7 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
     except OSError as error:
         output.warn(_os_error(error, invocation))
         succeeded = False
-    except Exception:  # noqa: BLE001 - told in full; the exit code has to be 1 all the same
+    except Exception:  # noqa: BLE001 - log the traceback, and still exit with 1
         output.warn(traceback.format_exc())
         succeeded = False
     refused = tracer.send()
@@ -100,8 +100,8 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
     package, version = _started(settings) or (package_config.name, package_config.version)
     if version != package_config.version:
         output.warn(
-            f"{config.FILE} says version {package_config.version}, and this is {version}: set package_version to the image's tag, "
-            "or steps may be skipped that only another version has run"
+            f"{config.FILE} has version {package_config.version}, but the package is {version}; set package_version to "
+            "the image's tag, or steps that ran for another version may be skipped"
         )
     mode = Mode(
         invocation,
@@ -154,7 +154,7 @@ def _copy_package(invocation: Invocation, host: Host, settings: Settings) -> Non
     if source.is_dir():
         host.copy_tree(source, str(absolute(invocation.copy_dir)))
     elif settings.data_dir is not None and invocation.interrupt is None:
-        raise AgentError(f"SKYHOOK_DATA_DIR {source} is not a directory: the package's files are expected there")
+        raise AgentError(f"SKYHOOK_DATA_DIR {source} is not a directory; it must contain the package's files")
 
 
 def _interrupted(copy_dir: Path, settings: Settings) -> tuple[str, str]:

@@ -21,6 +21,7 @@ from nodewright.agent.output import Output
 from nodewright.agent.settings import Settings
 from nodewright.agent.shutdown import Shutdown
 from nodewright.agent.tracing import Tracer
+from nodewright.agent.words import counted
 
 _ALWAYS_RUN: Final = ("config", "uninstall", "upgrade")
 _BEGIN_A_VERSION: Final = ("apply", "upgrade")
@@ -98,7 +99,7 @@ class Mode:
                 self._copy_root_files()
         for step in steps:
             if self._may_skip(step):
-                self._output.say(f"step {step.name}: skipped, it succeeded before")
+                self._output.say(f"step {step.name}: skipped, it already succeeded")
             elif not self._may_start(step) or not self._succeeds(step):
                 return False
         return True
@@ -117,7 +118,7 @@ class Mode:
         if failed:
             self._output.warn(f"{self._mode}: failed: {', '.join(failed)}")
         if missing:
-            self._output.warn(f"{self._mode}: without a result: {', '.join(missing)}")
+            self._output.warn(f"{self._mode}: did not run: {', '.join(missing)}")
         return not failed and not missing
 
     def _finish(self) -> None:
@@ -141,7 +142,7 @@ class Mode:
 
     def _may_start(self, step: Step) -> bool:
         if self._shutdown.requested:
-            self._output.warn(f"step {step.name}: not started, since the agent was asked to end")
+            self._output.warn(f"step {step.name}: not started because the agent is shutting down")
         return not self._shutdown.requested
 
     def _succeeds(self, step: Step) -> bool:
@@ -160,7 +161,7 @@ class Mode:
                 path=step.path,
             ) as span,
         ):
-            self._output.say(f"step {step.name}: {step.path} begins")
+            self._output.say(f"step {step.name}: running {step.path}")
             try:
                 code = self._run(step)
             except AgentError as error:
@@ -234,7 +235,7 @@ class Mode:
             raise AgentError(
                 f"{ROOT_FILES_DIR}: {mounts.read_only(error, self._host.root)}; ship the file under a writable path"
             ) from error
-        self._output.say(f"{ROOT_FILES_DIR}: {changed} files changed on the host")
+        self._output.say(f"{ROOT_FILES_DIR}: {counted(changed, 'file')} changed on the host")
 
 
 def _argument(argument: str, environment: Mapping[str, str]) -> str:
@@ -242,7 +243,7 @@ def _argument(argument: str, environment: Mapping[str, str]) -> str:
         return argument
     name = argument[len(ENV_ARGUMENT) :]
     if name not in environment:
-        raise AgentError(f"the argument {argument} names a variable that is not set: set {name} in the package's env")
+        raise AgentError(f"the argument {argument} names a variable that is not set; set {name} in the package's env")
     return environment[name]
 
 

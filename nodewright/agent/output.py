@@ -83,7 +83,7 @@ class Output:
                 log, self._log = self._log, None
                 with contextlib.suppress(OSError):
                     log.close()
-                self.warn(f"the log on the host ends here: {error}")
+                self.warn(f"cannot write any more to the log on the host: {error}")
 
     def _open(self, step: str) -> BinaryIO | None:
         if self._host is None or self._directory is None:
@@ -99,7 +99,7 @@ class Output:
                 _keep_newest(directory, step)
             return os.fdopen(descriptor, "ab", buffering=0)
         except OSError as error:
-            self.warn(f"no log of {step} is written on the host: {error}")
+            self.warn(f"cannot create the log of {step} on the host: {error}")
             return None
 
 

@@ -56,7 +56,7 @@ def run(
     except OSError as error:
         raise AgentError(f"{command[0]} cannot be started: {_why(error)}") from error
     except subprocess.SubprocessError as error:
-        raise AgentError(f"{root} cannot be entered at {directory}: that takes root and CAP_SYS_CHROOT") from error
+        raise AgentError(f"cannot enter {directory} in {root}; the agent needs root and CAP_SYS_CHROOT") from error
     with process:
         assert process.stdout is not None
         assert process.stderr is not None
@@ -108,7 +108,7 @@ def _pass_on(process: subprocess.Popen[bytes], streams: Mapping[IO[bytes], _Line
 
 def _why(error: OSError) -> str:
     if error.errno == errno.ENOEXEC:
-        return "it is no program, and a script has to begin with #!"
+        return "it is not an executable format; a script must begin with #!"
     if error.errno == errno.ENOENT:
-        return "it, or the interpreter that its first line names, is not there"
+        return "the file, or the interpreter in its #! line, does not exist"
     return os.strerror(error.errno) if error.errno else str(error)

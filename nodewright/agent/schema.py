@@ -62,7 +62,7 @@ def _broken(keyword: str, argument: Any, value: Any) -> Iterator[str]:
             yield f"is {_shown(value)}, not {_shown(argument)}"
     elif keyword == "enum":
         if value not in argument:
-            yield f"{_shown(value)} is none of {', '.join(map(str, argument))}"
+            yield f"{_shown(value)} is not one of {', '.join(map(str, argument))}"
     elif keyword == "pattern":
         if not re.fullmatch(argument, value):
             yield f"{_shown(value)} does not match {argument}"
@@ -75,12 +75,12 @@ def _broken(keyword: str, argument: Any, value: Any) -> Iterator[str]:
             yield "is empty" if argument == 1 else f"is shorter than {argument}"
     elif keyword == "minimum":
         if value < argument:
-            yield f"is {value}, below {argument}"
+            yield f"is {value}, below the minimum of {argument}"
     elif keyword == "maximum":
         if value > argument:
-            yield f"is {value}, above {argument}"
+            yield f"is {value}, above the maximum of {argument}"
     elif keyword != "items":
-        raise ValueError(f"the schema uses {keyword!r}, which is not checked here")
+        raise ValueError(f"the schema uses {keyword!r}, which this validator does not support")
 
 
 def _is(value: Any, kind: str) -> bool:

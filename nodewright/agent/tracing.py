@@ -89,7 +89,7 @@ class Tracer:
             with urllib.request.urlopen(request, timeout=_PATIENCE):
                 return None
         except (OSError, ValueError, http.client.HTTPException) as error:  # HTTPException: the reply is not HTTP
-            return f"the trace was not taken by the collector: {error}"
+            return f"cannot send the trace to the collector: {error}"
 
     def _request(self, spans: list[Span]) -> dict[str, Any]:
         return {

@@ -33,11 +33,11 @@ from nodewright.operator.settings import Settings, SettingsError
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the operator and return the exit code."""
-    parser = argparse.ArgumentParser(prog="nodewright operator", description="Run the operator until a signal ends it.")
+    parser = argparse.ArgumentParser(prog="nodewright operator", description="Run the operator until it is stopped.")
     parser.add_argument(
         "--kubeconfig", type=Path, help="kubeconfig file; default: $KUBECONFIG, else the pod's service account"
     )
-    parser.add_argument("--context", help="context of the kubeconfig; default: its current one")
+    parser.add_argument("--context", help="kubeconfig context; default: the current context")
     chosen = parser.parse_args(arguments)
     try:
         settings = Settings.from_environment(os.environ)

@@ -1,7 +1,7 @@
 """The operator's settings, read once from the environment (CON-26).
 
-Anything invalid stops the start with one message that names every fault: the variable, what it holds and the way out. Pure
-but for the mapping it is given; the wiring of the operator relies on it. Durations are seconds.
+Invalid settings stop the operator at startup. One message lists every error, with the variable, its value and the fix.
+Parsing reads only the mapping that it is given. Durations are in seconds.
 """
 
 import re
@@ -22,7 +22,7 @@ from nodewright.model.snapshot import PlanSettings
 
 
 class SettingsError(ValueError):
-    """The environment does not make valid settings; the message lists every fault."""
+    """The environment has invalid settings. The message lists every error."""
 
     def __init__(self, faults: list[str]) -> None:
         self.faults: Final = tuple(faults)
@@ -30,7 +30,7 @@ class SettingsError(ValueError):
 
 
 class LogLevel(StrEnum):
-    """Least severe level that is logged."""
+    """The lowest level that is logged."""
 
     DEBUG = "debug"
     INFO = "info"
@@ -43,7 +43,7 @@ class LogLevel(StrEnum):
 
 
 class LogFormat(StrEnum):
-    """How a log line looks: for programs or for a person."""
+    """The log format: JSON for programs, or console for people."""
 
     JSON = "json"
     CONSOLE = "console"
@@ -74,83 +74,82 @@ _EVERY_INTERFACE: Final = ""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """Everything the environment says; immutable for the life of the process."""
+    """All settings from the environment. They do not change while the process runs."""
 
     namespace: str = "nodewright"
-    """`NAMESPACE`: where the operator, its Lease, package Jobs and ConfigMaps live."""
+    """`NAMESPACE`: the namespace of the operator, its Lease, and the packages' Jobs and ConfigMaps."""
     default_interval: float = 600.0
-    """`DEFAULT_INTERVAL`: the longest time between two passes of a CR, at least a minute."""
+    """`DEFAULT_INTERVAL`: the longest time between two reconciles of a NodeWright; at least a minute."""
     plan_interval: float = 0.05
-    """`PLAN_INTERVAL`: the shortest time between two passes of a CR, so that bursts are folded into one."""
+    """`PLAN_INTERVAL`: the shortest time between two reconciles of a NodeWright. Changes in between are merged."""
     image_pull_secret: str = ""
-    """`IMAGE_PULL_SECRET`: name of the Secret package pods pull with; empty means none."""
+    """`IMAGE_PULL_SECRET`: the image pull Secret of package pods; empty means none."""
     package_priority_class_name: str = ""
     """`PACKAGE_PRIORITY_CLASS_NAME`: priority class of package pods; empty means the cluster's default."""
     package_service_account_name: str = ""
     """`PACKAGE_SERVICE_ACCOUNT_NAME`: service account of package pods; empty means the namespace's default."""
     copy_dir_root: str = "/var/lib/skyhook"
-    """`COPY_DIR_ROOT`: directory on the host that packages are copied to; absolute."""
+    """`COPY_DIR_ROOT`: the absolute path on the host that packages are copied to."""
     agent_log_root: str = "/var/log/skyhook"
-    """`AGENT_LOG_ROOT`: directory on the host that agents log to; absolute."""
+    """`AGENT_LOG_ROOT`: the absolute path on the host where agents write their logs."""
     agent_image: str
-    """`AGENT_IMAGE`: image with tag of the agent that runs in package pods; required."""
+    """`AGENT_IMAGE`: the image of the agent that runs in package pods. It is required and must have a tag."""
     reapply_on_reboot: bool = False
-    """`REAPPLY_ON_REBOOT`: do a node's work again after it booted."""
+    """`REAPPLY_ON_REBOOT`: apply the packages again after a node reboots."""
     failed_nodes_hold_budget: bool = True
-    """`FAILED_NODES_HOLD_BUDGET`: a failed node that is cordoned or not Ready keeps its place in the budget."""
+    """`FAILED_NODES_HOLD_BUDGET`: a failed node that is cordoned or not Ready still counts against the budget."""
     reboot_confirm_timeout: float = 300.0
-    """`REBOOT_CONFIRM_TIMEOUT`: how long to wait for a new boot ID on a node that stays Ready; 0 never waits."""
+    """`REBOOT_CONFIRM_TIMEOUT`: how long to wait for a new boot ID on a node that stays Ready; 0 disables it."""
     runtime_required_taint: TaintSetting = TaintSetting(
         key="nodewright.nvidia.com", value="runtime-required", effect="NoSchedule"
     )
-    """`RUNTIME_REQUIRED_TAINT`: the taint that keeps workloads off a node until it is done."""
+    """`RUNTIME_REQUIRED_TAINT`: the taint that keeps workloads off a node until it is complete."""
     job_stage_timeout: float = 3600.0
-    """`JOB_STAGE_TIMEOUT`: bounds one attempt at a stage unless the package says otherwise; 0 means no bound."""
+    """`JOB_STAGE_TIMEOUT`: the timeout of one attempt at a stage, unless the package sets its own; 0 means none."""
     job_backoff_limit: int = 3
-    """`JOB_BACKOFF_LIMIT`: retries of a stage."""
+    """`JOB_BACKOFF_LIMIT`: how many times a failed stage is retried."""
     job_ttl_succeeded: float = 3600.0
     """`JOB_TTL_SUCCEEDED`: how long a succeeded Job is kept, at least a minute."""
     job_ttl_failed: float = 86400.0
     """`JOB_TTL_FAILED`: how long a failed Job is kept, at least a minute; then its stage runs again."""
     job_retain: int = 4000
-    """`JOB_RETAIN`: how many finished Jobs are kept at most, at least one."""
+    """`JOB_RETAIN`: the maximum number of finished Jobs to keep; at least 1."""
     enable_webhooks: bool = True
     """`ENABLE_WEBHOOKS`: serve the admission webhooks."""
     legacy_cleanup_delay: float = 86400.0
-    """`LEGACY_CLEANUP_DELAY`: how long the legacy group's keys stay after adoption; not negative."""
+    """`LEGACY_CLEANUP_DELAY`: how long legacy labels and annotations are kept after adoption; not negative."""
     publish_legacy_metrics: bool = True
     """`PUBLISH_LEGACY_METRICS`: publish every metric under its legacy name too."""
     leader_elect: bool = True
-    """`LEADER_ELECT`: hold the Lease before writing; false only for a single process."""
+    """`LEADER_ELECT`: use leader election. Set it to false only if a single process runs."""
     metrics_address: Address | None = Address(host=_EVERY_INTERFACE, port=8443)
     """`METRICS_PORT`: where metrics are served; None is off."""
     metrics_secure: bool = True
-    """`METRICS_SECURE`: serve metrics by HTTPS, to those whom the API server lets."""
+    """`METRICS_SECURE`: serve metrics over HTTPS, and only to clients that the API server authorizes."""
     metrics_cert_file: str = ""
-    """`METRICS_CERT_FILE`: certificate (with its chain) of the metrics in PEM, read again when it changes; empty makes one."""
+    """`METRICS_CERT_FILE`: the metrics server's PEM certificate chain, reloaded on change; empty generates one."""
     metrics_key_file: str = ""
-    """`METRICS_KEY_FILE`: its key."""
+    """`METRICS_KEY_FILE`: the private key for `METRICS_CERT_FILE`."""
     probe_address: Address | None = Address(host=_EVERY_INTERFACE, port=8081)
     """`PROBE_PORT`: where `/healthz` and `/readyz` are served; None is off."""
     webhook_address: Address | None = Address(host=_EVERY_INTERFACE, port=9443)
     """`WEBHOOK_PORT`: where the admission webhooks are served; None is off."""
     webhook_cert_file: str = ""
-    """`WEBHOOK_CERT_FILE`: certificate (with its chain) of the webhooks in PEM, read again when it changes; empty makes one."""
+    """`WEBHOOK_CERT_FILE`: the webhook server's PEM certificate chain, reloaded on change; empty generates one."""
     webhook_key_file: str = ""
-    """`WEBHOOK_KEY_FILE`: its key."""
+    """`WEBHOOK_KEY_FILE`: the private key for `WEBHOOK_CERT_FILE`."""
     hook_endpoints_file: str = ""
-    """`HOOK_ENDPOINTS_FILE`: YAML with the endpoints that hooks may name, read again when it changes; empty means none."""
+    """`HOOK_ENDPOINTS_FILE`: a YAML file of the endpoints that hooks may call, reloaded on change; empty for none."""
     log_level: LogLevel = LogLevel.INFO
-    """`LOG_LEVEL`: least severe level that is logged."""
+    """`LOG_LEVEL`: the lowest level that is logged."""
     log_format: LogFormat = LogFormat.JSON
-    """`LOG_FORMAT`: JSON lines, or console for a person."""
+    """`LOG_FORMAT`: `json` for one JSON object per line, or `console` for readable text."""
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str]) -> Self:
-        """Settings of the environment; what is not set has its default. Raises `SettingsError` with every fault.
+        """Read the settings, with defaults for unset variables. Raises `SettingsError` with every error.
 
-        A variable that is set to nothing counts as not set, as a chart renders an unset value. Unknown variables are
-        somebody else's.
+        An empty variable counts as unset, because a chart renders unset values that way. Unknown variables are ignored.
         """
         values: dict[str, object] = {}
         faults: list[str] = []
@@ -174,7 +173,7 @@ class Settings:
         return settings
 
     def for_planning(self) -> PlanSettings:
-        """Those that decisions depend on."""
+        """Return the settings that the engine needs."""
         return PlanSettings(
             agent_image=self.agent_image,
             namespace=self.namespace,
@@ -198,27 +197,27 @@ class Settings:
 
 
 def _lone_files(environment: Mapping[str, str]) -> list[str]:
-    """A certificate without its key, or the reverse."""
+    """Return an error for each certificate that is set without its key, or key without its certificate."""
     faults = []
     for server in ("METRICS", "WEBHOOK"):
         names = (f"{server}_CERT_FILE", f"{server}_KEY_FILE")
         is_set = [bool(environment.get(name, "").strip()) for name in names]
         if any(is_set) and not all(is_set):
             faults.append(
-                f"{names[is_set.index(False)]} is not set, but {names[is_set.index(True)]} is; set both or none"
+                f"{names[is_set.index(False)]} is not set, but {names[is_set.index(True)]} is; set both or neither"
             )
     return faults
 
 
 def _shared_ports(settings: Settings, *, unknown: Container[str]) -> list[str]:
-    """Two servers where only one can listen, be it at its default; nothing of those whose variable holds no address."""
+    """Return an error for each pair of servers on one port, including default ports. Skips `unknown` variables."""
     served = {
         "METRICS_PORT": settings.metrics_address,
         "PROBE_PORT": settings.probe_address,
         "WEBHOOK_PORT": settings.webhook_address if settings.enable_webhooks else None,
     }
     return [
-        f"{one} and {other} are both {first.port}; give each server a port of its own"
+        f"{one} and {other} are both {first.port}; give each server a different port"
         for (one, first), (other, second) in combinations(served.items(), 2)
         if first is not None and second is not None and first.port == second.port
         if one not in unknown and other not in unknown
@@ -227,14 +226,14 @@ def _shared_ports(settings: Settings, *, unknown: Container[str]) -> list[str]:
 
 
 class _InvalidError(ValueError):
-    """What is wrong with a value and the way out, to follow `NAME='value'`."""
+    """A value's problem and its fix. The message is shown after `NAME='value'`."""
 
 
 E = TypeVar("E", bound=StrEnum)
 
 _MINUTE: Final = 60 * SECOND
 _LONGEST_TTL: Final = (2**31 - 1) * SECOND
-"""What a Job's `ttlSecondsAfterFinished` can hold."""
+"""The largest value of a Job's `ttlSecondsAfterFinished`."""
 _MILLISECOND: Final = SECOND // 1000
 
 
@@ -275,13 +274,13 @@ def _choice(text: str, *, of: type[E]) -> E:
 
 def _namespace(text: str) -> str:
     if re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", text) is None:
-        raise _InvalidError("is not the name of a namespace")
+        raise _InvalidError("is not a valid namespace name")
     return text
 
 
 def _object_name(text: str) -> str:
     if not is_dns_subdomain(text):
-        raise _InvalidError("is not the name of an object; use lower-case letters, digits, `-` and `.`")
+        raise _InvalidError("is not a valid object name; use lower-case letters, digits, `-` and `.`")
     return text
 
 
@@ -294,7 +293,7 @@ def _absolute_path(text: str) -> str:
 
 
 def _image_with_tag(text: str) -> str:
-    """A tag is asked for because packages are told it as the agent's version (CON-16)."""
+    """Require a tag, because packages receive it as the agent's version (CON-16)."""
     name = text.partition("@")[0]
     repository, colon, tag = name.rpartition(":")
     if any(character.isspace() for character in text):
@@ -310,13 +309,13 @@ def _taint(text: str) -> TaintSetting:
     rest, _, effect = text.rpartition(":")
     key, _, value = rest.partition("=")
     if not rest or effect not in EFFECTS:
-        raise _InvalidError(f"must be key=value:effect with effect one of {', '.join(EFFECTS)}")
+        raise _InvalidError(f"must be key=value:effect where effect is one of {', '.join(EFFECTS)}")
     if not is_qualified_name(key):
         raise _InvalidError(
             "has an invalid taint key; write it like example.com/name, with a name of at most 63 characters"
         )
     if not is_label_value(value):
-        raise _InvalidError("has a value that is no taint value; use at most 63 letters, digits, `-`, `_`, `.`")
+        raise _InvalidError("has an invalid taint value; use at most 63 letters, digits, `-`, `_`, `.`")
     return TaintSetting(key=key, value=value, effect=effect)
 
 
@@ -327,7 +326,7 @@ def _address(text: str) -> Address | None:
     bare = host[1:-1] if host.startswith("[") and host.endswith("]") else host
     sound = re.fullmatch(r"[0-9]{1,5}", port) is not None and 1 <= int(port) <= 65535
     if not colon or not sound or (":" in bare and bare == host) or re.search(r"[\s\[\]/]", bare):
-        raise _InvalidError("must be [host]:port, like :8443 or 127.0.0.1:8443, or 0 for off")
+        raise _InvalidError("must be [host]:port, like :8443 or 127.0.0.1:8443, or 0 to disable the server")
     return Address(host=bare, port=int(port))
 
 

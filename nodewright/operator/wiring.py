@@ -100,7 +100,7 @@ async def operate(settings: Settings, config: ClientConfig) -> int:
     writer = _client(config, metrics, tracing, clock, fence=elector.fence if elector is not None else None)
     try:
         async with reader, writer, anyio.create_task_group() as checks:
-            _log.info("operator %s for namespace %s at %s", version, settings.namespace, config.server)
+            _log.info("starting operator %s in namespace %s, API server %s", version, settings.namespace, config.server)
             checks.start_soon(warn_if_unsupported, reader)
             outside = Outside(
                 reader=reader, writer=writer, metrics=metrics, tracing=tracing, clock=clock, identity=_identity()

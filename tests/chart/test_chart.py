@@ -232,7 +232,7 @@ def test_what_the_operator_would_refuse_at_its_start_is_refused_before_it_is_sen
     [
         (('webhookCertFile="/c/tls.crt"',), "webhookKeyFile"),
         (('metricsKeyFile="/c/tls.key"',), "metricsCertFile"),
-        (('probePort=":9443"',), "a port of its own"),
+        (('probePort=":9443"',), "a different port"),
     ],
 )
 def test_settings_that_do_not_go_together_are_refused_before_they_are_sent(

@@ -39,7 +39,7 @@ def nodewright(place: Place) -> Iterator[str]:
 # Not said by the schema, so that the webhook must.
 REJECTED: Final[list[tuple[str, dict[str, Any], str]]] = [
     ("ADM-1", {"deploymentPolicy": "x", "interruptionBudget": {"count": 1}}, "spec.deploymentPolicy"),
-    ("ADM-2", {"deploymentPolicy": "gone"}, "spec.deploymentPolicy: 'gone' is no DeploymentPolicy"),
+    ("ADM-2", {"deploymentPolicy": "gone"}, "spec.deploymentPolicy: 'gone' is not an existing DeploymentPolicy"),
     ("ADM-5", {"nodeSelectors": {"matchLabels": {"a b": "c"}}}, "spec.nodeSelectors.matchLabels: 'a b'"),
     ("ADM-5", {"podNonInterruptLabels": {"matchLabels": {"a": "-"}}}, "spec.podNonInterruptLabels.matchLabels[a]: '-'"),
     ("ADM-7", packages(tuning={**SOUND, "name": "tuning"}), "spec.packages[tuning].name: 'tuning'"),
@@ -166,7 +166,7 @@ def test_a_policy_is_judged_and_stays_while_it_is_named(place: Place, nodewright
     place.let_in("NodeWright", nodewright, {"deploymentPolicy": "slow"}, **PAUSED)
     code, said = place.kubectl("delete", "deploymentpolicy", "slow")
     assert code != 0
-    assert "named by spec.deploymentPolicy of NodeWright demo" in said
+    assert "is used by NodeWright demo" in said
 
 
 def test_policies_that_are_deleted_together_are_judged_one_by_one(place: Place, nodewright: str) -> None:
@@ -175,7 +175,7 @@ def test_policies_that_are_deleted_together_are_judged_one_by_one(place: Place, 
     place.let_in("DeploymentPolicy", "slow", {"default": {"budget": {"count": 1}}})
     place.let_in("NodeWright", nodewright, {"deploymentPolicy": "slow"}, **PAUSED)
     code, said = place.kubectl(*every)
-    assert (code != 0, "named by spec.deploymentPolicy of NodeWright demo" in said) == (True, True), said
+    assert (code != 0, "is used by NodeWright demo" in said) == (True, True), said
     place.let_in("NodeWright", nodewright, {}, **PAUSED)
     code, said = place.kubectl(*every)
     assert code == 0, said
@@ -186,8 +186,8 @@ def test_a_package_that_a_node_has_is_not_stranded(place: Place, nodewright: str
     place.let_in("NodeWright", nodewright, packages(tuning={**SOUND, "uninstall": STAYS}), **PAUSED)
     with_entry(place, "config")
     lower = packages(tuning={**SOUND, "version": "1.0.0", "uninstall": STAYS})
-    eventually(lambda: "a still has it" in place.put("NodeWright", nodewright, lower, **PAUSED)[1])
-    assert "spec.packages[tuning]: cannot be removed: a still has it" in place.refused(
+    eventually(lambda: "it is still installed on a" in place.put("NodeWright", nodewright, lower, **PAUSED)[1])
+    assert "spec.packages[tuning]: cannot be removed: it is still installed on a" in place.refused(
         "NodeWright", nodewright, packages(), **PAUSED
     )
     place.let_in("NodeWright", nodewright, packages(tuning={**SOUND, "uninstall": LEAVES}), **PAUSED)

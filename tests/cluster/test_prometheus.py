@@ -17,8 +17,8 @@ from tests.unit.monitoring.promql import panels, queries, rules
 
 READER: Final = "prometheus-of-the-tests"
 QUIET: Final = {
-    "Certificates end in",
-    "Watches that broke, lists",
+    "Time until certificates expire",
+    "Watch failures and full lists",
     "Requests to the API server",
     "Conditions that are True",
 }

@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: gpu}
             exp_annotations:
-              summary: "NodeWright gpu goes on only when a person does something"
+              summary: "NodeWright gpu is stalled and needs your action"
               runbook: docs/alerts.md#nodewrightrolloutstalled
   - name: a stopped compartment is named
     interval: 1m
@@ -58,7 +58,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: gpu}
             exp_annotations:
-              summary: "3 nodes of NodeWright gpu are erroring"
+              summary: "NodeWright gpu has erroring nodes: 3"
               runbook: docs/alerts.md#nodewrightnodeserroring
   - name: a blocked drain alerts after half an hour
     interval: 1m
@@ -71,7 +71,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: gpu}
             exp_annotations:
-              summary: "Drains of NodeWright gpu have been blocked for half an hour"
+              summary: "Drains of NodeWright gpu have been blocked for 30 minutes"
               runbook: docs/alerts.md#nodewrightdrainblocked
   - name: who waits for a turn is not held
     interval: 1m
@@ -84,7 +84,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: gpu, reason: ImagePullFailed}
             exp_annotations:
-              summary: "2 nodes of NodeWright gpu have been held for half an hour: ImagePullFailed"
+              summary: "NodeWright gpu has had nodes blocked by ImagePullFailed for 30 minutes: 2"
               runbook: docs/alerts.md#nodewrightnodesheld
   - name: in progress without a complete node more
     interval: 4m
@@ -104,18 +104,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: gpu}
             exp_annotations:
-              summary: "NodeWright gpu is in progress and completed no node in three hours"
+              summary: "NodeWright gpu is in progress, but no node completed in 3 hours"
               runbook: docs/alerts.md#nodewrightnoprogress
       - eval_time: 7h30m
         alertname: NodeWrightNoProgress
         exp_alerts:
           - exp_labels: {severity: warning, nodewright_name: late}
             exp_annotations:
-              summary: "NodeWright late is in progress and completed no node in three hours"
+              summary: "NodeWright late is in progress, but no node completed in 3 hours"
               runbook: docs/alerts.md#nodewrightnoprogress
           - exp_labels: {severity: warning, nodewright_name: gpu}
             exp_annotations:
-              summary: "NodeWright gpu is in progress and completed no node in three hours"
+              summary: "NodeWright gpu is in progress, but no node completed in 3 hours"
               runbook: docs/alerts.md#nodewrightnoprogress
   - name: a truncated status
     interval: 1m
@@ -127,7 +127,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, nodewright_name: gpu}
             exp_annotations:
-              summary: "The status of NodeWright gpu leaves nodes out to stay small enough for etcd"
+              summary: "The status of NodeWright gpu omits nodes to fit etcd's size limit"
               runbook: docs/alerts.md#nodewrightstatustruncated
   - name: two standbys are no leader
     interval: 1m
@@ -141,7 +141,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "No replica of the operator leads: nothing is rolled out"
+              summary: "No operator replica is the leader, so no rollout makes progress"
               runbook: docs/alerts.md#nodewrightleadermissing
   - name: no operator at all is no leader
     interval: 1m
@@ -152,7 +152,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "No replica of the operator leads: nothing is rolled out"
+              summary: "No operator replica is the leader, so no rollout makes progress"
               runbook: docs/alerts.md#nodewrightleadermissing
   - name: two leaders
     interval: 1m
@@ -166,7 +166,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, name: nodewright-operator}
             exp_annotations:
-              summary: "2 replicas of the operator say that they lead"
+              summary: "2 operator replicas report that they are the leader"
               runbook: docs/alerts.md#nodewrighttwoleaders
   - name: a certificate that nobody renews
     interval: 4m
@@ -180,7 +180,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, server: webhooks}
             exp_annotations:
-              summary: "The webhooks' certificate ends in 6d 0h 0m 0s and was not renewed"
+              summary: "The webhook certificate expires in 6d 0h 0m 0s and has not been renewed"
               runbook: docs/alerts.md#nodewrightwebhookcertificateexpiring
   - name: watches that break again and again
     interval: 1m
@@ -193,7 +193,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, resource: nodes}
             exp_annotations:
-              summary: "The watch of nodes broke 30 times in a quarter of an hour"
+              summary: "The watch of nodes failed 30 times in 15 minutes"
               runbook: docs/alerts.md#nodewrightwatchrestarts
   - name: passes that fail for good, though they are tried ever more rarely
     interval: 1m
@@ -207,7 +207,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, controller: nodewright}
             exp_annotations:
-              summary: "Passes have been failing for an hour"
+              summary: "Reconciles have been failing for an hour"
               runbook: docs/alerts.md#nodewrightpassesfail
   - name: passes that failed while the API server was away
     interval: 1m
@@ -230,5 +230,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, policy_name: stuck}
             exp_annotations:
-              summary: "MaintenancePolicy stuck has had no room for a day"
+              summary: "MaintenancePolicy stuck has had no budget left for 24 hours"
               runbook: docs/alerts.md#nodewrightmaintenancenoroom

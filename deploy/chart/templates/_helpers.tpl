@@ -6,7 +6,7 @@ publishLegacyMetrics leaderElect metricsPort metricsSecure metricsCertFile metri
 failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpointsFile
 {{- end }}
 
-{{/* What the schema cannot say and the operator would refuse at its start: durations under a minute, two servers at one port. */}}
+{{/* Rejects what the schema cannot, but the operator would at startup: durations under a minute, and shared ports. */}}
 {{- define "nodewright.check" -}}
 {{- range $setting := list "defaultInterval" "jobTtlSucceeded" "jobTtlFailed" }}
 {{- $value := index $.Values $setting }}
@@ -14,7 +14,7 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
 {{- end }}
 {{- $ports := compact (list (include "nodewright.metricsPort" .) (include "nodewright.probePort" .) (include "nodewright.webhookPort" .)) }}
 {{- if lt (len (uniq $ports)) (len $ports) }}
-{{- fail (printf "metricsPort, probePort and webhookPort are %s: give each server a port of its own" (join ", " $ports)) }}
+{{- fail (printf "metricsPort, probePort and webhookPort are %s; give each server a different port" (join ", " $ports)) }}
 {{- end }}
 {{- end }}
 
@@ -40,7 +40,7 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
   value: /etc/nodewright/hooks/endpoints.yaml
 {{- end }}
 {{- if .Values.hostNetwork }}
-{{- /* The host name is the node's then, and the Lease must tell a pod from its successor. */}}
+{{- /* With hostNetwork the host name is the node's, but the Lease needs a distinct name for each pod. */}}
 - name: POD_NAME
   valueFrom:
     fieldRef:
@@ -51,7 +51,7 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
 {{- end }}
 {{- end }}
 
-{{/* The port of an address such as :8443, 127.0.0.1:8443; nothing where it is off. Takes a list of the value and the operator's default. */}}
+{{/* The port of an address such as :8443 or 127.0.0.1:8443; empty if disabled. Takes (list value default). */}}
 {{- define "nodewright.port" -}}
 {{- $address := kindIs "invalid" (first .) | ternary (last .) (first .) | toString }}
 {{- if ne $address "0" }}{{ splitList ":" $address | last }}{{ end }}
@@ -62,12 +62,12 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
 {{- end }}
 {{- define "nodewright.probePort" -}}{{ include "nodewright.port" (list .Values.probePort ":8081") }}{{- end }}
 
-{{/* Whether the operator writes a CA bundle: not without webhooks, and not for a certificate that it was given. */}}
+{{/* Whether the operator writes a CA bundle: only with webhooks and a certificate that it generates. */}}
 {{- define "nodewright.writesBundle" -}}
 {{- if and (include "nodewright.webhookPort" .) (not .Values.webhookCertFile) }}yes{{ end }}
 {{- end }}
 
-{{/* `helm upgrade --reuse-values` does not read values.yaml, so every value added since the first release may be missing: `(.Values.a).b`. */}}
+{{/* `helm upgrade --reuse-values` ignores values.yaml, so newer values may be missing. Read them as `(.Values.a).b`. */}}
 {{- define "nodewright.createsPackageServiceAccount" -}}
 {{- if or (.Values.packageServiceAccount).create (and (.Values.openshift).enabled (not .Values.packageServiceAccountName)) }}yes{{ end }}
 {{- end }}
@@ -76,7 +76,7 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
 {{- .Values.packageServiceAccountName | default (include "nodewright.createsPackageServiceAccount" . | empty | ternary "" "nodewright-package") }}
 {{- end }}
 
-{{/* `defaults`, with each field of `given` in its place; null removes one. Not `merge`, which takes false and 0 for unset. */}}
+{{/* Overrides `defaults` with the fields of `given`; null removes one. `merge` would treat false and 0 as unset. */}}
 {{- define "nodewright.overlay" -}}
 {{- $result := deepCopy .defaults }}
 {{- range $key, $value := .given }}
@@ -121,12 +121,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
 
-{{/* One of kustomize's manifests, as an object of this release: its namespace, its labels. Takes `root` and `text`. */}}
+{{/* Renders a kustomize manifest with this release's namespace and labels. Takes `root` and `text`. */}}
 {{- define "nodewright.manifest" -}}
 {{- $root := .root }}
 {{- range $text := regexSplit "(?m)^---\\s*$" .text -1 }}
 {{- $object := fromYaml $text }}
-{{- with index $object "Error" }}{{ fail (printf "a manifest of deploy/ is no YAML: %s" .) }}{{ end }}
+{{- with index $object "Error" }}{{ fail (printf "a manifest from deploy/ is not valid YAML: %s" .) }}{{ end }}
 {{- if $object.kind }}
 {{- $metadata := $object.metadata }}
 {{- if or $metadata.namespace (has $object.kind (list "PodDisruptionBudget" "Service" "NetworkPolicy" "ResourceQuota")) }}

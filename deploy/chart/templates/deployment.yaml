@@ -10,20 +10,20 @@ metadata:
     {{- include "nodewright.selector" . | nindent 4 }}
     {{- include "nodewright.labels" . | nindent 4 }}
 spec:
-  {{- /* Without a lease two would write beside each other. */}}
+  {{- /* Without leader election, two replicas would write concurrently. */}}
   replicas: {{ eq .Values.leaderElect false | ternary (min 1 .Values.replicas) .Values.replicas }}
   strategy:
     {{- if eq .Values.leaderElect false }}
-    # Without a lease a new pod must not begin before the old one has ended.
+    # Without leader election, the old pod must stop before the new one starts.
     type: Recreate
     {{- else if .Values.hostNetwork }}
-    # An extra pod would need a further node whose ports are free.
+    # An extra pod would need another node with free host ports.
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 0
       maxUnavailable: 1
     {{- else }}
-    # Kubernetes' defaults. Who applies them on the server may take them back, so that an upgrade to Recreate is accepted.
+    # The defaults, set explicitly so that server-side apply can remove them in an upgrade to Recreate.
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 25%
@@ -158,7 +158,7 @@ spec:
       {{- $taint := .Values.runtimeRequiredTaint | default "nodewright.nvidia.com=runtime-required:NoSchedule" }}
       {{- $key := regexFind "^[^=:]+" $taint }}
       {{- $value := regexFind "=[^:]*" $taint | trimPrefix "=" }}
-      {{- /* It may drain the node it runs on, and must come back when every node is cordoned or tainted (CON-28). */}}
+      {{- /* The operator may drain its own node, and must restart even if all nodes are cordoned or tainted (CON-28). */}}
       tolerations:
         - key: node.kubernetes.io/unschedulable
           operator: Exists
@@ -170,7 +170,7 @@ spec:
           operator: Exists
           {{- end }}
           effect: {{ splitList ":" $taint | last }}
-        # Nodes that were made for an older operator come with its taint (MIG-6).
+        # Nodes provisioned for the legacy operator have its taint (MIG-6).
         - key: skyhook.nvidia.com
           operator: Equal
           value: runtime-required

@@ -1,5 +1,5 @@
 {{- with .Values.hookEndpoints }}
-{{- if $.Values.hookEndpointsFile }}{{ fail "hookEndpoints and hookEndpointsFile are both set: keep one of the two" }}{{ end }}
+{{- if $.Values.hookEndpointsFile }}{{ fail "hookEndpoints and hookEndpointsFile are both set; remove one of them" }}{{ end }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -15,7 +15,7 @@ data:
 {{- $egress := .Values.networkPolicy.egress | default dict }}
 {{- if and .Values.networkPolicy.enabled (or $egress.apiServer $egress.hookEndpoints) }}
 {{- if not $egress.apiServer }}
-{{- fail "networkPolicy.egress.hookEndpoints would cut the operator off from the API server: set networkPolicy.egress.apiServer too" }}
+{{- fail "networkPolicy.egress.hookEndpoints would cut the operator off from the API server; set networkPolicy.egress.apiServer too" }}
 {{- end }}
 ---
 apiVersion: networking.k8s.io/v1

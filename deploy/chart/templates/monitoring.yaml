@@ -7,10 +7,10 @@
   tlsConfig:
     serverName: nodewright-operator-metrics.{{ .namespace }}.svc
     {{- if .given }}
-    # Whoever made the certificate that the operator was given knows whom to trust for it.
+    # The chart does not know the CA of a certificate that you provide.
     insecureSkipVerify: true
     {{- else }}
-    # The CA of the certificate that the operator makes.
+    # The CA of the certificate that the operator generates.
     ca:
       configMap:
         name: nodewright-operator-metrics-ca
@@ -84,7 +84,7 @@ subjects:
 {{- end }}
 {{- end }}
 {{- if .podMonitor.enabled }}
-{{- if $secure }}{{ fail "monitoring.podMonitor has no token to read secured metrics with: use monitoring.serviceMonitor, or set metricsSecure to false" }}{{ end }}
+{{- if $secure }}{{ fail "monitoring.podMonitor has no token to scrape secured metrics; use monitoring.serviceMonitor, or set metricsSecure to false" }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

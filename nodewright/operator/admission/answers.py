@@ -5,6 +5,7 @@ from typing import Final
 
 from controller_runtime.webhook import AdmissionRequest, Admitted, Cause, allow, deny
 from nodewright.api.shape import Fault
+from nodewright.words import counted
 
 MOST_CAUSES: Final = 500
 """The most errors in one response. The rest are reported once these are fixed."""
@@ -16,7 +17,7 @@ def answer(request: AdmissionRequest, faults: Sequence[Fault], warnings: Sequenc
     if not faults:
         return allow(warnings=told, audit={"warnings": str(len(told))} if told else None)
     shown, hidden = faults[:MOST_CAUSES], len(faults) - MOST_CAUSES
-    lines = [str(fault) for fault in shown] + ([f"and {hidden} more faults"] if hidden > 0 else [])
+    lines = [str(fault) for fault in shown] + ([f"and {counted(hidden, 'more error')}"] if hidden > 0 else [])
     subject = f'{request.kind.kind} "{request.name}" is invalid'
     return deny(
         f"{subject}: {lines[0]}" if len(lines) == 1 else f"{subject}: [{', '.join(lines)}]",

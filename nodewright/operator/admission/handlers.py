@@ -46,7 +46,9 @@ def for_kind(
         if (asked.group, asked.kind) != (group, kind) or asked.version not in versions:
             said = f"{asked.group or '(no group)'}/{asked.version or '(no version)'} {asked.kind or '(no kind)'}"
             return deny(
-                f"{said} is not judged here, only {group}/{', '.join(versions)} {kind}", code=400, reason="BadRequest"
+                f"this webhook handles only {group}/{', '.join(versions)} {kind}, not {said}",
+                code=400,
+                reason="BadRequest",
             )
         for fields in (request.new_fields or {}, request.old_fields or {}):
             found: dict[str, object] = {
@@ -54,7 +56,7 @@ def for_kind(
             }
             if not _is_of(found, kind, group, versions):
                 said = f"{found.get('apiVersion')} {found.get('kind')}"
-                message = f"the object is {said[:200]}, only {group}/{', '.join(versions)} {kind} is judged here"
+                message = f"the object is {said[:200]}; this webhook handles only {group}/{', '.join(versions)} {kind}"
                 return deny(message, code=400, reason="BadRequest")
         return await handler(request)
 

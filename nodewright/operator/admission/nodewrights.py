@@ -70,7 +70,7 @@ class NodeWrightValidator:
             return []
         if await self._cluster.has_policy(name):
             return []
-        return [Fault("spec.deploymentPolicy", name, "is no DeploymentPolicy that exists; create it first")]
+        return [Fault("spec.deploymentPolicy", name, "is not an existing DeploymentPolicy; create it first")]
 
 
 def same_spec(request: AdmissionRequest) -> bool:

@@ -37,6 +37,6 @@ class PolicyValidator:
         if not users:
             return allow()
         return deny(
-            f'DeploymentPolicy "{request.name}" is named by spec.deploymentPolicy of NodeWright {shortened(users, _MOST_NAMED)}; '
-            "change or delete these first"
+            f'DeploymentPolicy "{request.name}" is used by NodeWright {shortened(users, _MOST_NAMED)}; '
+            "first change spec.deploymentPolicy there, or delete each NodeWright"
         )

@@ -77,8 +77,8 @@ def update_faults(
             having = held.of(name, among=selected) if before.uninstall.enabled else []
             if having:
                 message = (
-                    f"cannot be removed: {_named(having)} still has it; set uninstall.apply: true and remove it when the "
-                    "uninstall is complete"
+                    f"cannot be removed: it is still installed on {_named(having)}; set uninstall.apply: true, and "
+                    "remove it when the uninstall is complete"
                 )
                 yield Fault(path, None, message)
         elif after.version != before.version:
@@ -95,14 +95,14 @@ def _version_faults(
     if leaving:
         message = (
             f"cannot be changed from {before.version} while the package is being uninstalled on {_named(leaving)}; "
-            "wait until it is gone, or set uninstall.apply: false first"
+            "wait for the uninstall to finish, or set uninstall.apply: false first"
         )
         yield Fault(path, after.version, message)
     elif before.uninstall.enabled and _is_lower(after.version, before.version) and not _is_gone(before, having):
-        why = f"{_named(having)} still has it" if having else "it was never uninstalled"
+        why = f"it is still installed on {_named(having)}" if having else "it was never uninstalled"
         message = (
-            f"is lower than {before.version}, and {why}; set uninstall.apply: true, and lower it when the uninstall is "
-            "complete"
+            f"is lower than {before.version}, and {why}; set uninstall.apply: true, and lower the version when the "
+            "uninstall is complete"
         )
         yield Fault(path, after.version, message)
 
@@ -126,7 +126,7 @@ def uninstall_warnings(old: NodeWrightSpec | None, new: NodeWrightSpec, held: Ho
             leaving = held.uninstalling(name)
             where = f" on {_named(leaving)}" if leaving else ""
             yield Fault(
-                path, False, f"cancels the uninstall{where}: the package is installed again where that has started"
+                path, False, f"cancels the uninstall{where}: the package is reinstalled where the uninstall has begun"
             )
 
 

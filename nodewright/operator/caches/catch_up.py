@@ -76,7 +76,9 @@ async def _catch_up(client: Lister, resource: Resource, store: Store[Any]) -> No
         try:
             store.observe(bytes(raw))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            _log.warning("%s: one cannot be read and is left as it was last readable: %s", resource, error)  # trap 50
+            _log.warning(
+                "%s: cannot decode an object; keeping its last readable version: %s", resource, error
+            )  # trap 50
     for name, gone in before.items():
         store.observe_deleted(name, gone.metadata.uid)
 

@@ -62,7 +62,7 @@ class HookClient:
         self._each = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(MOST_CALLS_PER_ENDPOINT))
         self._calls = Counter(
             "nodewright_hook_calls_total",
-            "Calls of hooks by result: allowed, denied or unknown. A delivered notification counts as allowed.",
+            "Hook calls by result: allowed, denied or unknown. A delivered notification counts as allowed.",
             ("endpoint", "when", "result"),
             registry=registry,
         )
@@ -112,9 +112,9 @@ class HookClient:
         except EndpointError as error:
             text = str(error)
         except TimeoutError:
-            text = f"no reply within {hook.timeout_seconds:g}s"
+            text = f"no response within {hook.timeout_seconds:g}s"
         except (aiohttp.ClientError, OSError) as error:
-            broken = "the connection was closed before the reply was complete"
+            broken = "the connection was closed before the response was complete"
             text = next((text for kind, text in _FAILURES if isinstance(error, kind)), broken)
         except Exception as error:  # noqa: BLE001 - no endpoint may stop the operator, or get its URL into a log
             text = f"the call failed ({type(error).__name__})"

@@ -79,9 +79,9 @@ def _endpoint(entry: object) -> Endpoint:
         raise EndpointError(f"its {empty[0]} is empty")
     url, token = _url(files.get("urlFile") or entry["url"]), files.get("tokenFile", "")
     if not (token.isascii() and token.isprintable()):
-        raise EndpointError("its tokenFile must hold one line of ASCII text")
+        raise EndpointError("its tokenFile must contain one line of ASCII text")
     if token and (url.user or url.password):
-        raise EndpointError("it has both a tokenFile and a user in its URL; keep one of the two")
+        raise EndpointError("it has both a tokenFile and a user in its URL; remove one of them")
     return Endpoint(url, token, files.get("caFile", ""), Format(entry.get("format", Format.CLOUDEVENTS)))
 
 
@@ -105,7 +105,7 @@ def _read(path: str, what: str) -> str:
     except OSError as error:
         raise EndpointError(f"{what} cannot be read: {error.strerror}") from None
     except ValueError:
-        raise EndpointError(f"{what} is not a file of UTF-8 text") from None
+        raise EndpointError(f"{what} is not UTF-8 text") from None
 
 
 @lru_cache(maxsize=1)
@@ -126,4 +126,4 @@ def _trusting(ca: str) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(cadata=ca.encode("ascii", "ignore").decode() or "-")
     except (ssl.SSLError, ValueError):
-        raise EndpointError("its caFile holds no certificate in PEM") from None
+        raise EndpointError("its caFile contains no PEM certificate") from None

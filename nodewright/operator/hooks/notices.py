@@ -95,7 +95,7 @@ def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
     elif "Stalled" in true:
         yield _of_condition(Kind.STALLED, "the rollout is stalled", true["Stalled"])
     if true.get("Waiting", {}).get("reason") == "ApprovalRequired":
-        yield _of_condition(Kind.APPROVAL_REQUIRED, "the rollout waits for approval", true["Waiting"])
+        yield _of_condition(Kind.APPROVAL_REQUIRED, "the rollout is waiting for approval", true["Waiting"])
 
 
 def _of_condition(kind: Kind, what: str, condition: Mapping[str, Any]) -> Notice:

@@ -48,7 +48,7 @@ class Notifier:
         self._queues: dict[tuple[str, Hook], deque[_Queued]] = {}
         self._dropped = Counter(
             "nodewright_hook_notifications_dropped_total",
-            "Notifications that were given up.",
+            "Notifications that were dropped without being delivered.",
             ("endpoint",),
             registry=registry,
         )
@@ -94,7 +94,7 @@ class Notifier:
                     pause = 0.0
                     continue
                 if not pause:
-                    text = "hook %r cannot notify endpoint %r, and retries for ten minutes: %s"
+                    text = "hook %r cannot notify endpoint %r; retrying for up to ten minutes: %s"
                     _log.warning(text, hook.name, hook.endpoint, reply.text, extra={"cr": name})
                 self._put_back(hook, queue, queued)
                 pause = min(2 * pause or 1.0, hook.interval_seconds)

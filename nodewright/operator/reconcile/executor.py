@@ -299,7 +299,7 @@ class Executor:
         async def guarded() -> None:
             nonlocal again
             if self._outdated(this.cr):
-                raise StaleCache("the CR changed before its writes began")
+                raise StaleCache("the NodeWright changed before its writes began")
             again = await step()
 
         try:
@@ -328,7 +328,7 @@ class Executor:
             if key.kind == "Node" and self._stores.nodes.get(key.name) is None:
                 del memory.stale[key]  # the node is deleted, so no later write would clear the count
             if count <= _STALE_LIMIT:
-                _log.debug("%s of %s: planned again: %s", key, cr.name, stale, extra=where)
+                _log.debug("%s of %s: replanning: %s", key, cr.name, stale, extra=where)
                 self._enqueue(cr.name, trigger="stale")
                 return False
             self._failed(cr, memory, key, text=str(stale), reason="Conflict", passing=True)
@@ -344,7 +344,7 @@ class Executor:
             reason = getattr(error, "reason", "") or type(error).__name__
             count = self._failed(cr, memory, key, text=text, reason=reason, passing=not is_refusal(error))
             if count & (count - 1) == 0:  # the 1st, 2nd, 4th, 8th …: an outage must not flood the log
-                _log.warning("%s of %s was not written (%d in a row): %s", key, cr.name, count, error, extra=where)
+                _log.warning("%s of %s was not written (attempt %d): %s", key, cr.name, count, error, extra=where)
         except Exception as error:  # noqa: BLE001 - LIF-4: an error on one object must not stop the others
             _log.exception("%s of %s failed unexpectedly", key, cr.name, extra=where)
             self._failed(cr, memory, key, text=f"{type(error).__name__}: {error}", reason="InternalError")
@@ -371,7 +371,7 @@ class Executor:
         """
         await self._crs.refresh(cr.name)
         if self._outdated(cr):
-            raise StaleCache("the CR changed before the node was opened")
+            raise StaleCache("the NodeWright changed before the runtime-required taint was removed")
         return await step()
 
     def _outdated(self, cr: CR) -> bool:

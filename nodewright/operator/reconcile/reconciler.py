@@ -149,7 +149,7 @@ class Reconciler:
         _describe(request, cr, applied.tally, result=str(status or Status.UNKNOWN.value))
         tally, triggers = applied.tally, ",".join(request.triggers)
         _log.debug(
-            "pass of %s (%s): %d nodes, %d writes, %d Jobs", name, triggers, tally.nodes, tally.writes, tally.jobs,
+            "reconciled %s (%s): nodes=%d writes=%d jobs=%d", name, triggers, tally.nodes, tally.writes, tally.jobs,
             extra={"cr": name},
         )  # fmt: skip
         return Result(requeue_after=self._next(plan, applied))

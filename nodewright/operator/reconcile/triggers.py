@@ -71,7 +71,7 @@ def register(
     controller.watches(stores.metadata, by_meta_label, predicate=vanished, trigger="ConfigMap")
 
 
-# --- NodeWrights and policies -----------------------------------------------------------------------------------------------
+# --- NodeWrights and policies -----------------------------------------------------------------------------------------
 
 
 def is_status_only(change: Change[NodeWrightObject]) -> bool:
@@ -127,7 +127,7 @@ def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
     return [cr.name for cr in crs if cr.spec is not None and cr.spec.deployment_policy == name]
 
 
-# --- nodes ------------------------------------------------------------------------------------------------------------------
+# --- nodes ------------------------------------------------------------------------------------------------------------
 
 
 def node_matters(change: Change[Node]) -> bool:
@@ -295,7 +295,7 @@ def _bearers(node: Node) -> set[str]:
     }
 
 
-# --- what is in the operator's namespace --------------------------------------------------------------------------------------
+# --- what is in the operator's namespace ------------------------------------------------------------------------------
 
 
 def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog) -> Iterable[str]:

@@ -83,6 +83,6 @@ def from_secret(
     secret = CertificateSecret(
         client, namespace=place.namespace, name=place.secret, names=place.names, use=use, clock=clock, labels=LABELS
     )
-    manager.add(secret.informer, Stage.HTTP, name=f"watch of {place.server}' certificate")
+    manager.add(secret.informer, Stage.HTTP, name=f"watch of the {place.server} certificate")
     manager.add(secret, Stage.HTTP, name=f"certificate of {place.server}")
     return lambda: secret.complaint

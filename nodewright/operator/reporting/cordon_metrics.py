@@ -12,7 +12,7 @@ from controller_runtime.clock import Clock
 from nodewright.api import keys
 from nodewright.model.objects import Node, NodeWrightObject
 
-_MEANING: Final = "Seconds that nodes have spent under the NodeWright's cordon, summed over nodes."
+_MEANING: Final = "Seconds that the NodeWright has kept nodes cordoned, summed over all nodes."
 
 
 class _Tally(NamedTuple):

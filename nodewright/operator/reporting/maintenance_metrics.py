@@ -10,10 +10,10 @@ from prometheus_client.registry import Collector
 from nodewright.engine.budgets.ledger import Account
 
 _MEANINGS: Final = {
-    "nodes": "Nodes that the policy selects, without new nodes.",
-    "unavailable_nodes": "Those that are claimed, unschedulable or not Ready.",
-    "in_progress_nodes": "Claimed nodes on which a NodeWright is at work.",
-    "room": "Further nodes that may become unavailable; absent without maxUnavailable.",
+    "nodes": "Nodes that the policy selects, excluding new nodes.",
+    "unavailable_nodes": "Selected nodes that are claimed by a NodeWright, unschedulable or not Ready.",
+    "in_progress_nodes": "Claimed nodes on which a NodeWright is in progress.",
+    "room": "How many more nodes may become unavailable. Absent if maxUnavailable is not set.",
     "open_domains": "Domains that have a claimed node.",
     "open": "1 while windows and freezes allow work, else 0.",
 }

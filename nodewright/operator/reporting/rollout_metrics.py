@@ -39,27 +39,25 @@ class _Family(NamedTuple):
 
 
 _FAMILIES: Final = (
-    _Family("status", ("status",), "1 for the status the NodeWright has, 0 for every other."),
+    _Family("status", ("status",), "1 for the NodeWright's current status, 0 for the others."),
     _Family("node_status_count", ("status",), "Selected nodes in each status."),
     _Family("node_target_count", (), "Selected nodes."),
-    _Family("held_node_count", ("reason",), "Nodes that do not move, by the one reason that holds each now."),
-    _Family(
-        "package_config_held", ("package_name",), "Changed keys of the package's configMap that are held back now."
-    ),
-    _Family("oldest_hold_seconds", (), "Age of the oldest hold of a node by protected pods, with busyNodes: Defer."),
-    _Family("rollout_halted", (), "1 while more nodes have failed at this revision than health.maxFailed, else 0."),
-    _Family("condition", ("type",), "1 while the condition of the NodeWright is True, else 0."),
+    _Family("held_node_count", ("reason",), "Nodes that are waiting or blocked, by reason. Each counts once."),
+    _Family("package_config_held", ("package_name",), "Keys of the package's configMap whose changes are held back."),
+    _Family("oldest_hold_seconds", (), "Longest current wait of a node for protected pods, with busyNodes: Defer."),
+    _Family("rollout_halted", (), "1 while the failed nodes of this revision exceed health.maxFailed, else 0."),
+    _Family("condition", ("type",), "1 while the NodeWright's condition is True, else 0."),
     _Family("package_state_count", (*_PACKAGE, "state"), "Nodes on which the package is in each state."),
     _Family("package_stage_count", (*_PACKAGE, "stage"), "Nodes on which the package is at each stage."),
     _Family("package_restarts_count", _PACKAGE, "Failed attempts at the package's current stages, over all nodes."),
-    _Family("rollout_matched_nodes", _COMPARTMENT, "Nodes of the compartment."),
-    _Family("rollout_ceiling", _COMPARTMENT, "Nodes the compartment's budget allows at once."),
-    _Family("rollout_in_progress", _COMPARTMENT, "Nodes of the compartment being worked on."),
-    _Family("rollout_completed", _COMPARTMENT, "Complete nodes of the compartment."),
+    _Family("rollout_matched_nodes", _COMPARTMENT, "Nodes in the compartment."),
+    _Family("rollout_ceiling", _COMPARTMENT, "Most nodes that the compartment's budget allows at a time."),
+    _Family("rollout_in_progress", _COMPARTMENT, "Nodes in progress in the compartment."),
+    _Family("rollout_completed", _COMPARTMENT, "Complete nodes in the compartment."),
     _Family("rollout_progress_percent", _COMPARTMENT, "Progress of the compartment in percent."),
-    _Family("rollout_current_batch", _COMPARTMENT, "Number of the current batch, from 1."),
-    _Family("rollout_consecutive_failures", _COMPARTMENT, "Failed batches in a row."),
-    _Family("rollout_should_stop", _COMPARTMENT, "1 once failureThreshold stopped the compartment."),
+    _Family("rollout_current_batch", _COMPARTMENT, "Number of the current batch, starting at 1."),
+    _Family("rollout_consecutive_failures", _COMPARTMENT, "Consecutive failed batches."),
+    _Family("rollout_should_stop", _COMPARTMENT, "1 if failureThreshold has stopped the compartment, else 0."),
 )
 
 _Sample = tuple[tuple[str, ...], float]

@@ -66,7 +66,7 @@ def _metrics_server(
 
         tls = self_signed(place.names[0])  # until the Secret is read, so that an outage shows in metrics
         ca = CaConfigMap(reader, namespace=settings.namespace, name=METRICS_CA, clock=clock)
-        manager.add(ca.informer, Stage.HTTP, name="watch of the metrics' CA")
+        manager.add(ca.informer, Stage.HTTP, name="watch of the metrics CA")
         manager.add(ca, Stage.HTTP, name="CA of metrics")
         from_secret(manager, place, tls, reader, clock, metrics=metrics, publish=ca.publish)
     return HttpServer("metrics", address.host, address.port, [route], tls=tls.context)
@@ -84,7 +84,7 @@ def _health(manager: Manager, informers: Informers, webhooks: Check | None) -> H
 
 
 def _listed(store: Store[Any]) -> str | None:
-    return None if store.synced else "not listed yet"
+    return None if store.synced else "the cache has not synced yet"
 
 
 def publisher(metrics: DomainMetrics, catalog: Catalog) -> Callable[[str, Mapping[str, Any]], None]:

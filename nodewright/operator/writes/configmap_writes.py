@@ -24,7 +24,7 @@ from nodewright.operator.writes.write_memory import Tally, WriteMemory
 _log = logging.getLogger(__name__)
 
 
-class WriteRefused(Exception):  # noqa: N818 - an outcome, told to whoever needed the ConfigMap
+class WriteRefused(Exception):  # noqa: N818 - an outcome for the caller, not an error
     """A ConfigMap write was rejected and is retried in `after` seconds. `first` is true for the first rejection."""
 
     def __init__(self, text: str, after: float, *, first: bool = False) -> None:
@@ -53,7 +53,7 @@ class ConfigMapWrites:
         held = configmap_key(write.name)
         wait = memory.answers.wait(held, anyio.current_time())
         if wait > 0:
-            raise WriteRefused(f"ConfigMap {write.name} was refused", wait)
+            raise WriteRefused(f"ConfigMap {write.name} was rejected", wait)
         tally.writes += 1
         try:
             if write.current is None:
@@ -114,7 +114,7 @@ class ConfigMapWrites:
         self, cr: CR, write: ConfigMapWrite, memory: WriteMemory, *, text: str, reason: str
     ) -> WriteRefused:
         held = configmap_key(write.name)
-        _log.warning("%s was refused: %s", held, text, extra={"cr": cr.name, "package": write.package})
+        _log.warning("%s was rejected: %s", held, text, extra={"cr": cr.name, "package": write.package})
         now, monotonic = self._clock.now().timestamp(), anyio.current_time()
         after = memory.answers.refuse(held, text=text, reason=reason, now=now, monotonic=monotonic, pace=REFUSED)
         return WriteRefused(text, after, first=memory.answers.count(held) == 1)

@@ -12,6 +12,7 @@ from nodewright.operator.caches.catch_up import items_of
 from nodewright.operator.caches.informers import Stores
 from nodewright.operator.writes.observed_writes import Cluster, StaleCache, Target
 from nodewright.operator.writes.write_memory import Tally
+from nodewright.words import shortened
 
 _MOST_NODES: Final = 500
 
@@ -75,7 +76,7 @@ class CRWrites:
             if known.get(node.metadata.name) is not node:
                 news.append(node.metadata.name)
         if news:
-            raise StaleCache(f"{len(news)} nodes have keys of {cr} that the cache did not have, as {news[0]}")
+            raise StaleCache(f"the cache was out of date for nodes that have keys of {cr}: {shortened(news, 1)}")
 
     async def _replace(
         self, source: NodeWrightObject, present: tuple[str, ...], wanted: tuple[str, ...], tally: Tally

@@ -89,7 +89,7 @@ class JobRetention:
             except NotLeaderError:
                 sweep.ended = True
             except (ApiError, TransportError) as error:
-                _log.warning("retained Jobs: %s was not deleted: %s", meta.name, error)
+                _log.warning("cannot delete finished Job %s to stay within JOB_RETAIN: %s", meta.name, error)
                 if is_refusal(error):
                     sweep.refusals += 1
                     self._refused[meta.uid] = anyio.current_time() + REFUSED_SECONDS

@@ -29,6 +29,7 @@ from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.informers import Stores
 from nodewright.operator.writes.observed_writes import Cluster, Target, is_refusal
 from nodewright.operator.writes.write_memory import Tally, WriteMemory
+from nodewright.words import counted
 from nodewright.workloads.interrupt_jobs import CONTAINER, SERVICES_CONTAINER
 
 _log = logging.getLogger(__name__)
@@ -85,9 +86,9 @@ class JobWrites:
         except ApiError as error:
             if not is_refusal(error):
                 raise
-            _log.warning("Job %s was refused: %s", create.name, error.message, extra=about)
+            _log.warning("Job %s was rejected: %s", create.name, error.message, extra=about)
             return self._refuse(memory, held, text=error.message, reason=error.reason)
-        _log.debug("Job %s is created", create.name, extra=about)
+        _log.debug("created Job %s", create.name, extra=about)
         tally.jobs += 1
         memory.answers.accepted(held)
         memory.unproven.forget(create.name)
@@ -169,7 +170,7 @@ class JobWrites:
             "type": "FailureTarget",
             "status": "True",
             "reason": "BackoffLimitExceeded",
-            "message": f"the interrupt's container failed after {verdict.restarts} restarts",
+            "message": f"the interrupt's container failed after {counted(verdict.restarts, 'restart')}",
             "lastTransitionTime": now,
             "lastProbeTime": now,
         }
@@ -188,7 +189,7 @@ class JobWrites:
             )
             text = raw[-LOG_BYTES:].decode(errors="replace")
         except (ApiError, TransportError) as error:
-            _log.info("no logs of pod %s: %s", pod.metadata.name, error)
+            _log.info("cannot read the logs of pod %s: %s", pod.metadata.name, error)
             silence = f"its log could not be read: {error}"
         if not text.strip():
             waiting = next((s.state.waiting for s in pod.status.init_container_statuses if s.state.waiting), None)

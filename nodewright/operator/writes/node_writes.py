@@ -147,7 +147,7 @@ class NodeWrites:
         """
         live = await self._cluster.refresh(self._target(plan.node))
         if live is not plan.node and (live is None or _deciding(live) != _deciding(plan.node)):
-            raise StaleCache(f"node {plan.node.name} is not any more as it was planned for")
+            raise StaleCache(f"node {plan.node.name} changed after the plan was made")
 
     def is_changed(self, plan: NodePlan) -> bool:
         """Whether another client has changed the node's labels, taints or cordon since the plan was made.
@@ -187,7 +187,7 @@ class NodeWrites:
             names.append(await self._node_name(job))
         for name in filter(None, names):
             if await self._cluster.refresh(Target(api_resources.NODE, self._stores.nodes, name)) is not None:
-                raise StaleCache(f"node {name} of Job {job.metadata.name} is there")
+                raise StaleCache(f"node {name} of Job {job.metadata.name} still exists")
 
     async def _node_name(self, job: Job) -> str:
         try:
@@ -219,7 +219,7 @@ class NodeWrites:
             await self._cluster.patch(target, body, PatchType.STRATEGIC, subresource="status")
         except (Invalid, BadRequest, InternalError) as error:
             _log.warning(
-                "conditions of node %s: %s; its list is written as a whole",
+                "cannot patch the conditions of node %s: %s; replacing the whole list",
                 plan.node.name,
                 error,
                 extra={"node": plan.node.name},

@@ -213,7 +213,7 @@ class StatusWriter:
             lane.newest = lane.newest or offer
             defect = None if isinstance(error, ApiError | TransportError) else error
             _log.warning(
-                "status of %s was not written (%d in a row): %s", name, lane.failures, error,
+                "status of %s was not written (attempt %d): %s", name, lane.failures, error,
                 extra={"cr": name}, exc_info=defect,
             )  # fmt: skip
         except BaseException:  # cancelled with an unknown result, so the flush tries again
@@ -291,8 +291,8 @@ def _log_pruned(name: str, lane: _Lane, status: Mapping[str, Any], written: Node
     pruned = tuple(sorted(field for field, value in status.items() if value is not None and field not in kept))
     if pruned and pruned != lane.pruned:
         _log.warning(
-            "the API server does not keep status.%s of NodeWrights, so rollouts may stall: their"
-            " CustomResourceDefinition is older than this operator; apply that of version %s",
+            "the API server drops status.%s of NodeWrights, so rollouts may stall: the"
+            " CustomResourceDefinition is older than this operator; apply the CRDs of version %s",
             ", status.".join(pruned),
             nodewright.__version__,
             extra={"cr": name},
@@ -310,6 +310,6 @@ def _log_lists(name: str, lane: _Lane, lists: Mapping[str, tuple[str, ...]]) -> 
             _log.info("%d nodes %s: %s", len(nodes), bucket, ", ".join(nodes), extra={"cr": name})
             continue
         joined, left = sorted({*nodes}.difference(before)), sorted({*before}.difference(nodes))
-        told = [f"{word} {', '.join(some)}" for word, some in (("now also", joined), ("no longer", left)) if some]
+        told = [f"{word} {', '.join(some)}" for word, some in (("added", joined), ("removed", left)) if some]
         _log.info("%d nodes %s: %s", len(nodes), bucket, "; ".join(told), extra={"cr": name})
     lane.logged = dict(lists)

@@ -81,7 +81,7 @@ class WritePool:
     def submit(self, work: Work, urgency: Urgency = Urgency.REPORTS) -> None:
         """Run `work` as soon as there is room. Raises RuntimeError when the pool does not run."""
         if self._group is None:
-            raise RuntimeError("the write pool does not run: writes happen only while leading")
+            raise RuntimeError("the write pool is not running: only the leader writes")
         self._waiting[urgency].append((next(self._numbers), tracing.get_current(), work))
         if self._active < self._room():
             self._active += 1

@@ -58,7 +58,7 @@ def encoded(value: object) -> str:
         (["apply", "/h", "/c", "more"], "3 arguments"),
         (["apply", "", "/c"], "ROOT_MOUNT is empty"),
         (["apply", "/h", ""], "COPY_DIR is empty"),
-        (["interrupt", "/c"], "1 arguments"),
+        (["interrupt", "/c"], "but got 1 argument"),
         (["interrupt", "/h", "/c", data("no_op"), "more"], "4 arguments"),
         (["interrupt", "/h", "/c", "{}"], "base64"),
         (["interrupt", "/h", "/c", base64.b64encode(b"{").decode()], "JSON"),
@@ -81,7 +81,7 @@ def test_bad_arguments_end_with_2_and_the_usage() -> None:
     """AGT-1."""
     done = agent("reboot", "/h", "/c")
     assert done.returncode == 2
-    assert "there is no mode 'reboot'" in done.stderr
+    assert "unknown mode 'reboot'" in done.stderr
     assert "usage: nodewright-agent MODE ROOT_MOUNT COPY_DIR" in done.stderr
     assert done.stdout == ""
 

@@ -34,23 +34,23 @@ def with_step(**changed: Any) -> dict[str, Any]:
         (document(package_version="1.02.3"), "package_version: '1.02.3' does not match"),
         (document(package_version=1), "package_version: is 1, not a string"),
         (document(modes=...), "modes is missing"),
-        (document(modes={"aply": []}), "modes: the name 'aply' is none of apply"),
+        (document(modes={"aply": []}), "modes: the name 'aply' is not one of apply"),
         (document(modes={"apply": {}}), "modes.apply: is {}, not an array"),
         (document(expected_config_files=["a", 1]), "expected_config_files[1]: is 1, not a string"),
-        (document(expected_config_files=["../a"]), "expected_config_files[0]: '../a' leads out of configmaps/"),
+        (document(expected_config_files=["../a"]), "expected_config_files[0]: '../a' points outside configmaps/"),
         (with_step(name=...), "modes.apply[0]: name is missing"),
         (with_step(name="a b"), "modes.apply[0].name: 'a b' does not match"),
         (with_step(name="a\n"), "modes.apply[0].name: 'a\\n' does not match"),
         (with_step(path=...), "modes.apply[0]: path is missing"),
         (with_step(path=""), "modes.apply[0].path: is empty"),
-        (with_step(path="/bin/sh"), "modes.apply[0].path: '/bin/sh' leads out of skyhook_dir/"),
-        (with_step(path="a/../../b"), "modes.apply[0].path: 'a/../../b' leads out of skyhook_dir/"),
+        (with_step(path="/bin/sh"), "modes.apply[0].path: '/bin/sh' points outside skyhook_dir/"),
+        (with_step(path="a/../../b"), "modes.apply[0].path: 'a/../../b' points outside skyhook_dir/"),
         (with_step(arguments="x"), "modes.apply[0].arguments: is 'x', not an array"),
         (with_step(arguments=["x", None]), "modes.apply[0].arguments[1]: is null, not a string"),
         (with_step(returncodes=[]), "modes.apply[0].returncodes: is empty"),
         (with_step(returncodes=[True]), "modes.apply[0].returncodes[0]: is True, not an integer"),
-        (with_step(returncodes=[256]), "modes.apply[0].returncodes[0]: is 256, above 255"),
-        (with_step(returncodes=[-1]), "modes.apply[0].returncodes[0]: is -1, below 0"),
+        (with_step(returncodes=[256]), "modes.apply[0].returncodes[0]: is 256, above the maximum of 255"),
+        (with_step(returncodes=[-1]), "modes.apply[0].returncodes[0]: is -1, below the minimum of 0"),
         (with_step(on_host="yes"), "modes.apply[0].on_host: is 'yes', not a boolean"),
         (with_step(env={"A": 1}), "modes.apply[0].env.A: is 1, not a string"),
         (with_step(env={"A=B": ""}), "modes.apply[0].env: the name 'A=B' does not match"),
@@ -118,7 +118,7 @@ def test_a_package_with_a_fault_ends_with_1_and_the_message(rig: Rig) -> None:
     assert rig.ran == []
 
 
-@pytest.mark.parametrize(("content", "told"), [("{", "config.json is not JSON"), (None, "config.json is not there")])
+@pytest.mark.parametrize(("content", "told"), [("{", "config.json is not JSON"), (None, "config.json is missing")])
 def test_no_json_and_no_file_are_told(rig: Rig, content: str | None, told: str) -> None:
     rig.copy_dir.mkdir(parents=True)
     if content is not None:
@@ -134,7 +134,7 @@ def test_an_expected_config_file_has_to_be_there(rig: Rig) -> None:
     rig.package({"apply": [step("a")]}, expected_config_files=["tuning.conf"])
     result = rig.run("apply")
     assert result.code == 1
-    assert "expected_config_files: configmaps/tuning.conf is not there" in result.err
+    assert "expected_config_files: configmaps/tuning.conf is missing" in result.err
     assert rig.ran == []
     (rig.copy_dir / "configmaps").mkdir()
     (rig.copy_dir / "configmaps/tuning.conf").write_text("x")
@@ -145,7 +145,7 @@ def test_a_root_mount_that_is_not_there_is_told(rig: Rig) -> None:
     rig.root = rig.root / "elsewhere"
     result = rig.run("apply")
     assert result.code == 1
-    assert "is not a directory: mount the host's root there" in result.err
+    assert "is not a directory; mount the host's root there" in result.err
 
 
 def test_an_image_that_was_built_with_the_version_before_in_it_is_told(rig: Rig) -> None:
@@ -157,7 +157,7 @@ def test_an_image_that_was_built_with_the_version_before_in_it_is_told(rig: Rig)
     rig.environment["SKYHOOK_RESOURCE_ID"] = "uid-7_tuning_1.2.4"
     result = rig.run("apply")
     assert result.code == 0
-    assert "config.json says version 1.2.3, and this is 1.2.4" in result.err
+    assert "config.json has version 1.2.3, but the package is 1.2.4" in result.err
 
 
 def test_a_byte_order_mark_is_read(rig: Rig) -> None:

@@ -116,7 +116,7 @@ def test_a_corrupt_file_is_kept_as_backup(rig: Rig, content: str) -> None:
     rig.package(UPGRADE, scripts=SHOW, version="2.0.0")
     result = rig.run("upgrade")
     assert result.code == 0
-    assert "cannot be understood" in result.err
+    assert "is invalid; renaming it" in result.err
     assert (path.parent / "tuning.json.backup").read_bytes() == content.encode("latin-1")
     assert versions(rig) == ["2.0.0"]
 

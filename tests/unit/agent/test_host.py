@@ -167,11 +167,11 @@ def test_a_python_that_knows_no_attributes_replaces_files_too(
 def test_a_file_where_a_directory_is_and_the_other_way_round_is_an_error(host: Host, tmp_path: Path) -> None:
     source = files(host, tmp_path)
     (host.root / "etc/new").write_text("")
-    with pytest.raises(AgentError, match="/etc/new on the host is a file, and a directory in the package"):
+    with pytest.raises(AgentError, match="/etc/new is a file on the host but a directory in the package"):
         host.copy_tree(source, "/")
     (host.root / "etc/new").unlink()
     (host.root / "etc/new/program").mkdir(parents=True)
-    with pytest.raises(AgentError, match="/etc/new/program on the host is a directory, and a file in the package"):
+    with pytest.raises(AgentError, match="/etc/new/program is a directory on the host but a file in the package"):
         host.copy_tree(source, "/")
 
 

@@ -282,7 +282,7 @@ def test_a_resource_id_that_leads_elsewhere_is_refused(rig: Rig) -> None:
     rig.environment["SKYHOOK_RESOURCE_ID"] = "../../x"
     result = rig.interrupt("no_op")
     assert result.code == 1
-    assert "cannot name a directory" in result.err
+    assert "is not a valid directory name" in result.err
 
 
 def test_the_commands_are_those_of_the_rule() -> None:

@@ -156,7 +156,7 @@ def test_whoever_is_asked_to_end_while_waiting_ends_at_once(rig: Rig, agents: Ag
     second.process.terminate()
     assert second.ends() == 1
     assert first.process.poll() is None
-    assert "not started, since the agent was asked to end" in second.said
+    assert "not started because the agent was stopped" in second.said
     let_go(rig)
     assert first.ends() == 0
     assert rig.ran == ["begins", "ends"]

@@ -130,9 +130,9 @@ def test_a_file_that_is_no_program_is_named(rig: Rig) -> None:
     (rig.copy_dir / "skyhook_dir/a.sh").write_text("exit 0\n")
     result = rig.run("apply")
     assert result.code == 1
-    assert "has to begin with #!" in result.err
+    assert "must begin with #!" in result.err
     (log,) = (rig.log_dir / "tuning/1.2.3").iterdir()
-    assert "has to begin with #!" in log.read_text(), "whoever looks on the host sees it too"
+    assert "must begin with #!" in log.read_text(), "whoever looks on the host sees it too"
 
 
 def test_files_under_root_dir_are_on_the_host_before_the_first_step(rig: Rig) -> None:
@@ -159,7 +159,7 @@ def test_a_step_that_succeeded_leaves_a_flag_and_is_skipped_next_time(rig: Rig) 
     assert rig.flags() == {flag("dir/a.sh", ["x", "y z"], [0, 3])}
     result = rig.run("apply")
     assert rig.ran == ["dir/a.sh", "b.sh", "b.sh"]
-    assert "step a: skipped, it succeeded before" in result.out
+    assert "step a: skipped, it already succeeded" in result.out
 
 
 @pytest.mark.parametrize("changed", [{"arguments": ["new"]}, {"returncodes": [0, 1]}])
@@ -319,7 +319,7 @@ def test_a_check_without_a_result_fails(rig: Rig) -> None:
     shutdown.requested = True
     result = rig.run("apply-check", shutdown=shutdown)
     assert result.code == 1
-    assert "without a result: a, b" in result.err
+    assert "did not run: a, b" in result.err
 
 
 def test_a_finished_uninstall_removes_the_packages_flags(rig: Rig) -> None:

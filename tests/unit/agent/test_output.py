@@ -95,7 +95,7 @@ def test_a_host_that_takes_no_log_stops_nothing(rig: Rig) -> None:
     rig.package({"apply": [step("a")]})
     result = rig.run("apply")
     assert result.code == 0
-    assert "no log of a is written on the host" in result.err
+    assert "cannot create the log of a on the host" in result.err
 
 
 def test_what_a_step_leaves_running_is_not_waited_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:

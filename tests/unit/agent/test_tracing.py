@@ -110,7 +110,7 @@ def test_a_collector_that_refuses_fails_nothing(rig: Rig, collector: Collector) 
     rig.package({"apply": [step("a")]})
     result = rig.run("apply")
     assert result.code == 0
-    assert "the trace was not taken by the collector" in result.err
+    assert "cannot send the trace to the collector" in result.err
 
 
 @pytest.mark.parametrize("url", ["http://a b:4318", "http://[::1", "http://127.0.0.1:99999"])
@@ -120,7 +120,7 @@ def test_an_endpoint_that_is_no_address_fails_nothing(rig: Rig, collector: Colle
     rig.package({"apply": [step("a")]})
     result = rig.run("apply")
     assert result.code == 0
-    assert "the trace was not taken by the collector" in result.err
+    assert "cannot send the trace to the collector" in result.err
 
 
 def test_a_collector_that_speaks_grpc_fails_nothing(rig: Rig, collector: Collector) -> None:
@@ -130,7 +130,7 @@ def test_a_collector_that_speaks_grpc_fails_nothing(rig: Rig, collector: Collect
     rig.package({"apply": [step("a")]})
     result = rig.run("apply")
     assert result.code == 0
-    assert "the trace was not taken by the collector" in result.err
+    assert "cannot send the trace to the collector" in result.err
 
 
 def test_a_collector_that_is_not_there_fails_nothing(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:

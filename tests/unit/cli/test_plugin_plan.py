@@ -127,8 +127,8 @@ def test_what_admission_would_say_of_it_on_this_cluster_is_told_too(planner: Pla
         "/api/v1/nodes/gpu-0", {"metadata": {"annotations": {keys.node_state_key("demo"): state_text(entry())}}}
     )
     refusals: dict[str, dict[str, Any]] = {
-        "spec.deploymentPolicy: 'nowhere' is no DeploymentPolicy": {"deploymentPolicy": "nowhere"},
-        "spec.packages[tuning]: cannot be removed: gpu-0 still has it": {"packages": {}},
+        "spec.deploymentPolicy: 'nowhere' is not an existing DeploymentPolicy": {"deploymentPolicy": "nowhere"},
+        "spec.packages[tuning]: cannot be removed: it is still installed on gpu-0": {"packages": {}},
         "spec.packages[tuning].version: '0.9.0' is lower than": {
             "packages": {"tuning": removable | {"version": "0.9.0"}}
         },

@@ -159,7 +159,7 @@ async def test_an_uninstallable_package_that_a_node_has_cannot_be_removed() -> N
     old, new = packages(tuning=package(uninstall=ENABLED)), packages()
     answer = await with_entry().update(old, new)
     refused(answer, "spec.packages[tuning]")
-    assert "a still has it" in answer.message
+    assert "it is still installed on a" in answer.message
     assert (await Cluster().update(old, new)).allowed
 
 

@@ -235,16 +235,17 @@ def test_bad_input_is_told_what_is_wrong_with_it(served: Served) -> None:
         return result["status"]["code"], result["status"]["message"]
 
     for status, sentence, body, headers in (
-        (400, "the body is no AdmissionReview in JSON", b"priority: 5", {}),
-        (400, "DeploymentPolicy is not judged here, only nodewright.nvidia.com/v1alpha1 NodeWright", WRONG_KIND, {}),
+        (400, "the body is not an AdmissionReview in JSON", b"priority: 5", {}),
+        (400, "only nodewright.nvidia.com/v1alpha1 NodeWright, not nodewright.nvidia.com/v1alpha1 DeploymentPolicy",
+         WRONG_KIND, {}),
         (400, "admission.k8s.io/v1beta1 AdmissionReview; only admission.k8s.io/v1", OLD_REVIEW, {}),
-        (400, "the object is skyhook.nvidia.com/v1alpha1 NodeWright, only nodewright.nvidia.com/v1alpha1",
-         OLD_OBJECT, {}),
-        (400, "the object is nodewright.nvidia.com/v1alpha0 NodeWright, only", OLD_VERSION, {}),
+        (400, "the object is skyhook.nvidia.com/v1alpha1 NodeWright; "
+         "this webhook handles only nodewright.nvidia.com/v1alpha1", OLD_OBJECT, {}),
+        (400, "the object is nodewright.nvidia.com/v1alpha0 NodeWright; this webhook handles only", OLD_VERSION, {}),
         (413, "larger than 3145728 bytes (3 MiB)", b" " * (MAX_BODY + 1), {}),
         (415, "the content type is application/yaml; send application/json",
          REVIEWS[0], {"Content_Type": "application/yaml"}),
-        (400, "the body is no AdmissionReview in JSON", DEEP, {}),
+        (400, "the body is not an AdmissionReview in JSON", DEEP, {}),
     ):  # fmt: skip
         code, text = said(body, **headers)
         assert (code, sentence in text) == (status, True), text

@@ -169,7 +169,7 @@ def check_laws(kind: str, document: dict[str, Any], old: dict[str, Any] | None =
     event("schema refuses" if found.schema else "webhook refuses" if found.webhook else "let in")
     if found.is_let_in:
         assert found.engine == [], "what is let in never leads the engine to InvalidSpec"
-    if found.schema or [each for each in found.webhook if "is no DeploymentPolicy that exists" not in each]:
+    if found.schema or [each for each in found.webhook if "is not an existing DeploymentPolicy" not in each]:
         assert found.lint, f"what is refused is refused by lint too: {found.schema or found.webhook}"
 
 

@@ -91,7 +91,7 @@ async def test_a_stage_that_starts_can_be_found_in_the_log(bench: Bench, caplog:
     caplog.set_level("DEBUG", logger="nodewright.operator.writes.job_writes")
     bench.add_cr()
     await apply(bench, Plan(nodes=(NodePlan(node=bench.add_node(), creates=(create(),)),)))
-    (told,) = (record for record in caplog.records if record.getMessage() == "Job j1 is created")
+    (told,) = (record for record in caplog.records if record.getMessage() == "created Job j1")
     assert told.levelname == "DEBUG"
     assert [vars(told)[key] for key in CONTEXT] == ["cr", "n1", "p", "apply"]
 

@@ -130,9 +130,9 @@ async def repeats_the_request(request, body):
 @pytest.mark.parametrize(
     ("respond", "verdict", "text"),
     [
-        (hangs, "unknown", "no reply within 0.3s"),
-        (resets, "unknown", "the connection was closed before the reply was complete"),
-        (stops_in_the_body, "unknown", "the connection was closed before the reply was complete"),
+        (hangs, "unknown", "no response within 0.3s"),
+        (resets, "unknown", "the connection was closed before the response was complete"),
+        (stops_in_the_body, "unknown", "the connection was closed before the response was complete"),
         (redirects, "unknown", "HTTP 307; redirects are not followed"),
         (repeats_the_request, "unknown", "HTTP 500: [hidden] [hidden] Bearer [hidden]"),
         (responding(409, "\x1b[2J\x1b]0;title\x07in\r\n\x9buse\u202e\x00"), "denied", "in use"),
@@ -195,7 +195,7 @@ async def test_errors_in_the_endpoints_file_are_named_and_a_fix_needs_no_restart
                 ({"desk": {**entry, "url": PATH}}, "must begin with https://"),
                 ({"desk": {**entry, "format": "irc"}}, "format must be one of"),
                 ({"desk": {**entry, "tokenFile": str(tmp_path / "none")}}, "its tokenFile cannot be read"),
-                ({"desk": {**entry, "caFile": str(tmp_path / "token")}}, "holds no certificate"),
+                ({"desk": {**entry, "caFile": str(tmp_path / "token")}}, "contains no PEM certificate"),
                 ({"desk": {**entry, "caFile": other.entry["caFile"]}}, "certificate is not trusted"),
             ]
             for number, (entries, text) in enumerate(cases):

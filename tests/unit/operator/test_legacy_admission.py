@@ -103,4 +103,4 @@ async def test_a_policy_that_a_skyhook_names_since_a_moment_stays() -> None:
 async def test_a_review_of_our_own_kind_is_not_judged_here() -> None:
     """ADM-26."""
     answer = await ask("Skyhook", "CREATE", new={**thing(), "apiVersion": "nodewright.nvidia.com/v1alpha1"})
-    assert (answer.allowed, "judged here" in answer.message) == (False, True)
+    assert (answer.allowed, "this webhook handles only" in answer.message) == (False, True)

@@ -134,11 +134,11 @@ def test_all_faults_are_in_one_message() -> None:
     [
         (
             {"WEBHOOK_PORT": ":8443"},
-            ("METRICS_PORT and WEBHOOK_PORT are both 8443; give each server a port of its own",),
+            ("METRICS_PORT and WEBHOOK_PORT are both 8443; give each server a different port",),
         ),
         (
             {"PROBE_PORT": "127.0.0.1:9443"},
-            ("PROBE_PORT and WEBHOOK_PORT are both 9443; give each server a port of its own",),
+            ("PROBE_PORT and WEBHOOK_PORT are both 9443; give each server a different port",),
         ),
         ({"PROBE_PORT": ":9443", "ENABLE_WEBHOOKS": "false"}, ()),
         ({"PROBE_PORT": "127.0.0.1:1", "METRICS_PORT": "127.0.0.2:1"}, ()),
@@ -159,7 +159,7 @@ def test_servers_at_one_port_are_told_with_the_other_faults() -> None:
     """CON-26: one message lists every fault. An address that cannot be read is at no port, not at its default's."""
     assert faults(AGENT_IMAGE="a:1", METRICS_PORT=":8081", JOB_RETAIN="0") == (
         "JOB_RETAIN='0' must be a whole number from 1 to 999999999",
-        "METRICS_PORT and PROBE_PORT are both 8081; give each server a port of its own",
+        "METRICS_PORT and PROBE_PORT are both 8081; give each server a different port",
     )
     assert len(faults(AGENT_IMAGE="a:1", METRICS_PORT="8443", PROBE_PORT=":8443")) == 1
 

@@ -127,8 +127,8 @@ async def test_of_a_very_long_list_only_the_changes_are_logged(bench: Bench, cap
     whole, shorter, again, more, anew = (record.getMessage() for record in caplog.records)
     assert whole == anew == f"{len(many)} nodes complete: {', '.join(many)}"
     assert shorter == f"{len(many) - 1} nodes complete: {', '.join(many[1:])}"
-    assert again == f"{len(many)} nodes complete: now also n0000"
-    assert more == f"{len(many) + 1} nodes complete: now also x"
+    assert again == f"{len(many)} nodes complete: added n0000"
+    assert more == f"{len(many) + 1} nodes complete: added x"
 
 
 @pytest.fixture

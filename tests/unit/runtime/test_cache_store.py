@@ -272,7 +272,7 @@ def test_when_history_went_back_the_list_is_the_truth(store: Store[Widget], capl
     store.remove("n/b", "u-b", "105")
     with caplog.at_level(logging.WARNING):
         store.replace({"n/a": widget("a", 20, color="old"), "n/b": widget("b", 20)}, "30")
-    assert "history went back" in caplog.text
+    assert "assuming a restore from backup" in caplog.text
     held = store.get("n/a")
     assert held is not None
     assert held.color == "old"

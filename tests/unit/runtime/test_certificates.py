@@ -420,7 +420,7 @@ def test_a_pair_that_does_not_fit_leaves_the_old_one() -> None:
     assert tls.use(certificate=good.certificate, key=good.key)
     assert not tls.use(certificate=good.certificate, key=good.key)
     for key in (other.key, b"", b"nonsense"):
-        with pytest.raises(CertificateError, match="belong together"):
+        with pytest.raises(CertificateError, match="do not match"):
             tls.use(certificate=good.certificate, key=key)
     assert tls.has_certificate
 
@@ -443,7 +443,7 @@ def test_files_are_read_again_when_they_change_and_a_bad_pair_is_told(tmp_path: 
     (tmp_path / "tls.key").write_bytes(authority.issue(NAMES).key)
     files.look()
     assert files.complaint is not None
-    assert "belong together" in files.complaint
+    assert "do not match" in files.complaint
     assert tls.has_certificate
 
 

@@ -141,7 +141,7 @@ async def test_what_cert_manager_keeps_is_served_and_not_written_by_us(caplog: p
         body = {"data": secret_data(ended, authority.pair.certificate)}
         await place.client.patch(SECRETS, "tls", body, PatchType.MERGE, namespace="default")
         written = await place.version()
-        await until(lambda: "is another's and ended" in caplog.text)
+        await until(lambda: "the externally managed certificate in Secret" in caplog.text)
         assert await place.version() == written
         body = {"data": secret_data(first, authority.pair.certificate)}
         await place.client.patch(SECRETS, "tls", body, PatchType.MERGE, namespace="default")
@@ -181,7 +181,7 @@ async def test_a_secret_of_cert_manager_that_is_empty_yet_is_waited_for() -> Non
     server.load({**empty, "data": {}})
     place = Place(server)
     async with running(*place.parts()):
-        await until(lambda: "holds no certificate for hooks.ns.svc yet" in (place.secret.complaint or ""))
+        await until(lambda: "has no certificate for hooks.ns.svc yet" in (place.secret.complaint or ""))
         body = {"data": empty["data"]}
         await place.client.patch(SECRETS, "tls", body, PatchType.MERGE, namespace="default")
         await until(lambda: place.secret.complaint is None)

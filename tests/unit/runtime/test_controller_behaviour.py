@@ -365,5 +365,5 @@ async def test_a_second_run_at_the_same_time_is_refused() -> None:
     subject = controller(Recorder())
     async with running(subject):
         await asyncio.sleep(0)
-        with pytest.raises(RuntimeError, match="running already"):
+        with pytest.raises(RuntimeError, match="already running"):
             await subject.run()

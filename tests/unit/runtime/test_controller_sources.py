@@ -102,7 +102,7 @@ async def test_no_pass_starts_before_every_source_has_told_of_its_first_list(cap
     run = asyncio.create_task(subject.run())
     await asyncio.sleep(31)
     assert log.requests == []
-    assert "still waits for the first list of: slow" in caplog.text
+    assert "is still waiting for the first list of: slow" in caplog.text
     slow.synced = True
     await asyncio.sleep(1)
     assert [request.key for request in log.requests] == ["a"]

@@ -136,7 +136,7 @@ async def test_a_failure_in_the_thread_loses_the_lease_and_the_thread_goes_on(
         server.before = None
         await subject.wait_leading()
         await subject.stop()
-    assert "begins anew" in caplog.text
+    assert "failed; restarting it" in caplog.text
 
 
 async def test_a_failure_while_the_lease_is_sought_ends_no_candidacy() -> None:

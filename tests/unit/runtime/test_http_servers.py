@@ -106,7 +106,7 @@ async def test_a_check_that_raises_is_a_failing_check(caplog: pytest.LogCaptureF
     async with serving(*health.routes()) as server:
         status, text = await get(server, "/healthz")
     assert status == 500
-    assert "the check could not be made" in text
+    assert "the check raised an error" in text
     assert "ZeroDivisionError" in caplog.text
 
 

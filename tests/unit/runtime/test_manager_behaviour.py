@@ -173,7 +173,7 @@ async def test_what_keeps_a_stage_waiting_is_logged(caplog: pytest.LogCaptureFix
     subject.add(Cache("nodes", [], seconds=10_000), Stage.CACHES)
     async with running(subject):
         await asyncio.sleep(65)
-    assert caplog.text.count("stage CACHES still waits for nodes") == 2
+    assert caplog.text.count("stage CACHES is still waiting for nodes") == 2
 
 
 @looptime

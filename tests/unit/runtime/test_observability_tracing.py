@@ -102,7 +102,7 @@ def test_a_protocol_that_is_not_spoken_is_said(
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1")
     assert told("http/protobuf") == []
     (message,) = told("grpc")
-    assert "traces are sent by http/protobuf" in message
+    assert "sending traces with http/protobuf" in message
 
 
 def test_off_imports_neither_sdk_nor_exporter_nor_cryptography() -> None:

@@ -438,7 +438,7 @@ async def test_a_silent_server_is_given_up_at_the_deadline() -> None:
 
     async with talking(silent) as (client, _):
         begun = time.monotonic()
-        with pytest.raises(TransportError, match=r"no answer within 0\.2 s") as caught:
+        with pytest.raises(TransportError, match=r"no response within 0\.2 s") as caught:
             await client.create(NODES, {}, timeout=0.2)
         assert caught.value.sent is None
         assert time.monotonic() - begun < 8

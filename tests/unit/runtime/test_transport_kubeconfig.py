@@ -360,7 +360,7 @@ async def test_a_given_authority_that_cannot_be_used_stops_the_start(tmp_path: P
         await load_config(kubeconfig(tmp_path / "config", cluster=cluster, user={"token": "t"}))
     (tmp_path / "empty.crt").write_text("")
     cluster = {"server": "https://first:1", "certificate-authority": "empty.crt"}
-    with pytest.raises(ConfigError, match=r"empty\.crt.* holds no certificate"):
+    with pytest.raises(ConfigError, match=r"empty\.crt.* contains no certificate"):
         await load_config(kubeconfig(tmp_path / "config", cluster=cluster, user={"token": "t"}))
 
 

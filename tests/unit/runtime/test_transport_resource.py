@@ -21,12 +21,12 @@ def test_paths_follow_group_namespace_name_and_subresource() -> None:
 def test_a_name_cannot_leave_its_place_in_the_path() -> None:
     assert NODES.path("a/b?c") == "/api/v1/nodes/a%2Fb%3Fc"
     for name in ("", ".", ".."):
-        with pytest.raises(ValueError, match="no name"):
+        with pytest.raises(ValueError, match="not a valid name"):
             NODES.path(name)
 
 
 def test_a_namespace_that_is_missing_or_too_much_is_refused() -> None:
     with pytest.raises(ValueError, match="needs a namespace"):
         JOBS.path("j")
-    with pytest.raises(ValueError, match="no namespace"):
+    with pytest.raises(ValueError, match="cluster-scoped"):
         NODES.path("n", namespace="ns")

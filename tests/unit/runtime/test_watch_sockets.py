@@ -236,7 +236,7 @@ async def test_a_watch_that_cannot_be_opened_says_why(monkeypatch: pytest.Monkey
         return web.Response()
 
     async with serving(silent, cut, cut) as server, Client(ClientConfig(server=server.url), user_agent="t") as client:
-        with pytest.raises(TransportError, match=r"no answer within 0\.2 s"):
+        with pytest.raises(TransportError, match=r"no response within 0\.2 s"):
             await client.stream("/x", query={})
         with pytest.raises(TransportError, match="GET /x"):
             await client.stream("/x", query={})

@@ -199,11 +199,11 @@ async def test_the_api_servers_timeout_is_kept_with_time_for_the_way_back() -> N
 
 
 GARBAGE: list[tuple[Any, int, str]] = [
-    (b"", 400, "no AdmissionReview in JSON"),
-    (b"not json", 400, "no AdmissionReview in JSON"),
-    (b"[" * 100_000, 400, "no AdmissionReview in JSON"),
-    (b'"\xff"', 400, "no AdmissionReview in JSON"),
-    ([], 400, "no AdmissionReview in JSON"),
+    (b"", 400, "not an AdmissionReview in JSON"),
+    (b"not json", 400, "not an AdmissionReview in JSON"),
+    (b"[" * 100_000, 400, "not an AdmissionReview in JSON"),
+    (b'"\xff"', 400, "not an AdmissionReview in JSON"),
+    ([], 400, "not an AdmissionReview in JSON"),
     ({}, 400, "only admission.k8s.io/v1 AdmissionReview"),
     ({**review(), "apiVersion": "admission.k8s.io/v1beta1"}, 400, "admission.k8s.io/v1beta1"),
     ({**review(), "kind": "Pod"}, 400, "Pod"),
@@ -278,6 +278,6 @@ async def test_an_http_1_0_client_is_answered() -> None:
 def test_a_path_is_served_once() -> None:
     webhooks = Webhooks()
     webhooks.add("/a", yes)
-    with pytest.raises(ValueError, match="taken"):
+    with pytest.raises(ValueError, match="already registered"):
         webhooks.add("/a", yes)
     assert webhooks.paths == ("/a",)

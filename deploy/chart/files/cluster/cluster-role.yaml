@@ -1,4 +1,4 @@
-# What the operator does to objects of the cluster. Add a verb in the commit that uses it, and take it away likewise.
+# The operator's cluster-wide permissions. Add or remove a verb in the same commit as the code that uses it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -19,11 +19,11 @@ rules:
   - apiGroups: [nodewright.nvidia.com]
     resources: [maintenancepolicies/status]
     verbs: [patch]
-  # What the older operator left is mirrored; of a legacy object only the finalizer is ever removed.
+  # Legacy objects are mirrored. The only write to them removes a finalizer.
   - apiGroups: [skyhook.nvidia.com]
     resources: [skyhooks, deploymentpolicies]
     verbs: [list, watch, patch]
-  # Whether the optional kinds are served: a watch of each by name.
+  # Each optional CRD is watched by name, to learn whether its kind is served.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames:
@@ -37,33 +37,33 @@ rules:
   - apiGroups: [""]
     resources: [nodes/status]
     verbs: [patch]
-  # Drains: the pods of nodes that are drained and those that protect a node are watched, never all; `delete` is disableEviction's, and for
-  # the package pods that an older operator left (MIG-5).
+  # Drains watch the pods of draining nodes and protected pods, never all pods. `delete` is for disableEviction, and
+  # for package pods that the legacy operator left (MIG-5).
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Before a reboot: the budgets of pods that stay on the node (SAF-12), and the volumes of pods that are evicted (SAF-14).
+  # Checked before a reboot: the budgets of pods that stay (SAF-12), and the volumes of evicted pods (SAF-14).
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get]
-  # Events of cluster-scoped objects are in the namespace `default`, others beside their object.
+  # Events of cluster-scoped objects are in the namespace `default`, others in their object's namespace.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Who may read the metrics.
+  # To authorize clients of the metrics endpoint.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]
-  # The CA bundle of its own webhook configurations, which it finds by label.
+  # To write the CA bundle to its own webhook configurations, which it finds by label.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
     verbs: [list, watch, patch]

@@ -1,4 +1,6 @@
-# Bind it to whoever scrapes: kubectl create clusterrolebinding nodewright-metrics --clusterrole nodewright-metrics-reader --serviceaccount monitoring:prometheus
+# Bind this role to the scraper's service account:
+#   kubectl create clusterrolebinding nodewright-metrics --clusterrole nodewright-metrics-reader \
+#     --serviceaccount monitoring:prometheus
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -3,5 +3,5 @@ kind: Namespace
 metadata:
   name: nodewright
   labels:
-    # Package pods change their host.
+    # Package pods are privileged, because they change their host.
     pod-security.kubernetes.io/enforce: privileged

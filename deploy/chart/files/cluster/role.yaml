@@ -1,4 +1,4 @@
-# What the operator does in its own namespace.
+# The operator's permissions in its own namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -8,11 +8,11 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
-  # Ends an interrupt that used up its restarts.
+  # To fail an interrupt that has used up its restarts.
   - apiGroups: [batch]
     resources: [jobs/status]
     verbs: [patch]
-  # The last lines of an interrupt that failed.
+  # To save the last log lines of a failed interrupt.
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]

@@ -1,4 +1,4 @@
-# For people and what acts for them: to be bound with ClusterRoleBindings. `kubectl nodewright` needs no more than this.
+# Roles for users and their automation. Bind them with ClusterRoleBindings. They cover all of `kubectl nodewright`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -7,15 +7,15 @@ rules:
   - apiGroups: [nodewright.nvidia.com]
     resources: [nodewrights, deploymentpolicies, maintenancepolicies]
     verbs: [get, list, watch]
-  # What a migration has left (kubectl nodewright migrate).
+  # Legacy objects that remain after a migration (kubectl nodewright migrate).
   - apiGroups: [skyhook.nvidia.com]
     resources: [skyhooks, deploymentpolicies]
     verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
-  # Stages are Jobs in the operator's namespace; bound with a RoleBinding there, and the two rules above with a ClusterRoleBinding
-  # to a role of your own, nobody sees pods elsewhere.
+  # Stages are Jobs in the operator's namespace. To hide pods in other namespaces, bind this role with a RoleBinding
+  # there, and grant the cluster-wide rules above through your own ClusterRole.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch]
@@ -25,7 +25,7 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [get, list, watch]
-  # Where the operator is, and of which version.
+  # To find the operator and its version.
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list]
@@ -35,7 +35,7 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # What would hold a drain.
+  # To show what would block a drain.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list]
@@ -48,11 +48,11 @@ rules:
   - apiGroups: [nodewright.nvidia.com]
     resources: [nodewrights, deploymentpolicies, maintenancepolicies]
     verbs: [get, list, watch, create, update, patch, delete]
-  # A Skyhook is deleted when its NodeWright has taken over; nothing else of it is changed.
+  # A Skyhook is deleted when its NodeWright has taken over; it is never modified.
   - apiGroups: [skyhook.nvidia.com]
     resources: [skyhooks, deploymentpolicies]
     verbs: [get, list, watch, delete]
-  # Batch state begins anew.
+  # To reset the batch state.
   - apiGroups: [nodewright.nvidia.com]
     resources: [nodewrights/status]
     verbs: [patch]

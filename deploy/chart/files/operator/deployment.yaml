@@ -5,7 +5,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nodewright-operator
 spec:
-  replicas: 2 # one leads, the other's caches are warm
+  replicas: 2 # a leader, and a standby with warm caches
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -101,8 +101,8 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: nodewright-operator
-      # It may drain the node it runs on, and must come back when every node is cordoned or tainted (CON-28).
-      # With another RUNTIME_REQUIRED_TAINT change the second entry too.
+      # The operator may drain its own node, and must restart even if all nodes are cordoned or tainted (CON-28).
+      # If you change RUNTIME_REQUIRED_TAINT, change the second entry too.
       tolerations:
         - key: node.kubernetes.io/unschedulable
           operator: Exists
@@ -110,7 +110,7 @@ spec:
           operator: Equal
           value: runtime-required
           effect: NoSchedule
-        # Nodes that were made for an older operator come with its taint (MIG-6).
+        # Nodes provisioned for the legacy operator have its taint (MIG-6).
         - key: skyhook.nvidia.com
           operator: Equal
           value: runtime-required

@@ -1,5 +1,6 @@
-# Nothing dials the operator but scrapers, kubelets and (for admission) the API server, and only on these ports. What it dials is left open: the API
-# server and a traces' collector have other addresses in each cluster. Package pods use their host's network, which no policy reaches.
+# Allows ingress only on the ports that scrapers, kubelets and the API server (for admission) use. Egress is open,
+# because the addresses of the API server and a trace collector differ between clusters. Package pods use the host
+# network, where no NetworkPolicy applies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-# Some clusters, GKE's among them, let critical pods only into namespaces that have a quota for them. It is to limit
-# nothing, since its namespace may be one with many such pods, as kube-system is.
+# Some clusters, such as GKE, admit critical pods only in namespaces that have a quota for them. The quota is high
+# enough to limit nothing, because a namespace such as kube-system may have many critical pods.
 apiVersion: v1
 kind: ResourceQuota
 metadata:

@@ -1,9 +1,9 @@
-# The API server dials the admission webhooks here; any replica answers.
+# The API server calls the admission webhooks through this Service. Any replica can respond.
 apiVersion: v1
 kind: Service
 metadata:
   name: nodewright-operator-webhook
-  namespace: nodewright # so that an overlay with another namespace changes whom the webhooks dial, too
+  namespace: nodewright # lets an overlay's namespace also apply to the webhooks' Service reference
   labels:
     app.kubernetes.io/name: nodewright-operator
 spec:

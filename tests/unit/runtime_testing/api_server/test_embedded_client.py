@@ -115,7 +115,7 @@ async def test_a_busy_server_is_asked_again_when_it_said() -> None:
 async def test_a_slow_answer_runs_into_the_deadline_after_the_write() -> None:
     served = server(after=on("POST", Fault(delay=100.0)))
     async with EmbeddedClient(served) as client:
-        with pytest.raises(TransportError, match="no answer within 30 s"):
+        with pytest.raises(TransportError, match="no response within 30 s"):
             await client.create(MAPS, {"metadata": {"name": "a"}}, namespace="default")
         await client.get(MAPS, "a", namespace="default")
 
