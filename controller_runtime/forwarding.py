@@ -39,7 +39,7 @@ def forward(table: Mapping[str, str]) -> None:
 
 
 def _new_path(module: str) -> str | None:
-    """Where a module is now, by its own row or that of the nearest package; None if it has not moved."""
+    """Return a module's new path, from its own row or its nearest package's; None if it has not moved."""
     prefix = module
     while prefix and prefix not in _modules:
         prefix = prefix.rpartition(".")[0]
@@ -54,7 +54,7 @@ def _message(old: str, new: str) -> str:
 
 
 def _add_moved_names(module: ModuleType, rest: ModuleType | None = None) -> None:
-    """Give a module the names that left it. `rest` has the other names of a module that has moved itself."""
+    """Make names that moved out of `module` resolve. If the module itself moved, `rest` is its replacement."""
 
     def look_up(name: str) -> Any:
         path = module.__name__
@@ -104,7 +104,7 @@ class _MovedModule:
 
 
 class _ModuleWithMovedNames:
-    """Loads a module that has stayed in its place as `loader` does, and adds the names that left it."""
+    """Loads a module that has not moved with `loader`, and adds the names that moved out of it."""
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader

@@ -166,14 +166,13 @@ class Store(Generic[T]):
         return self._indexes[name].values()
 
     def subscribe(self, handler: Callable[[Change[T]], None]) -> None:
-        """Call `handler` for each future change, after objects and indexes are updated. Existing objects are not
-        replayed.
+        """Call `handler` for each future change, after objects and indexes are updated. Past changes are not replayed.
 
         An exception from a handler is logged and stops neither the other handlers nor the watch (trap 17).
         """
         self._handlers.append(handler)
 
-    # --- own answers ----------------------------------------------------------------------------------------
+    # --- responses ------------------------------------------------------------------------------------------
 
     def observe(self, raw: bytes) -> T:
         """Store the response to a write or a live read, if it is newer than the stored object.
@@ -261,7 +260,7 @@ class Store(Generic[T]):
         self.synced = False
         self._notify([change for key in list(self._objects) for change in self._set(key, None)])
 
-    # --- within ---------------------------------------------------------------------------------------------
+    # --- internals ------------------------------------------------------------------------------------------
 
     def _leave(self, key: str, uid: str, version: int) -> None:
         self._tombstones.bury(uid, version or None)

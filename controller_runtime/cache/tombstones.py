@@ -22,7 +22,7 @@ class Tombstones:
     def bury(self, uid: str, version: int | None) -> None:
         """Record that `uid` was deleted, at `version` if known."""
         now = self._clock.monotonic()
-        # Two at a time keep the cost of each call constant and the table from growing.
+        # Expiring two entries per call keeps the cost constant and the table bounded.
         for old, (until, _) in list(islice(self._deleted.items(), 2)):
             if until <= now:
                 del self._deleted[old]

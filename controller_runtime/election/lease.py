@@ -55,7 +55,7 @@ class LeaseView:
     """A lease as it was read."""
 
     holder: str
-    """Empty when nobody holds it."""
+    """The holder's identity; empty if the lease is free."""
     duration: float | None
     """The holder's own leaseDurationSeconds."""
     transitions: int

@@ -70,9 +70,7 @@ class Configuration(msgspec.Struct, frozen=True, gc=False):
 
 
 class CaBundle:
-    """Maintains the bundle in webhooks that call `service` in `namespace`, in configurations with `label`
-    (`key=value`).
-    """
+    """Maintains the bundle in webhooks that call `service` in `namespace`, in configurations selected by `label`."""
 
     def __init__(self, client: Client, *, label: str, service: str, namespace: str, clock: Clock) -> None:
         self.informers: list[Informer[Configuration]] = [

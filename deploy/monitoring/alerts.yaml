@@ -61,7 +61,8 @@ groups:
       - alert: NodeWrightNoProgress
         expr: >-
           max by (nodewright_name) (nodewright_status{status="in_progress"}) == 1
-          and on (nodewright_name) max by (nodewright_name) (max_over_time(nodewright_node_status_count{status="complete"}[15m])) ==
+          and on (nodewright_name)
+          max by (nodewright_name) (max_over_time(nodewright_node_status_count{status="complete"}[15m])) ==
           min by (nodewright_name) (min_over_time(nodewright_node_status_count{status="complete"}[15m]))
           unless on (nodewright_name) nodewright_held_node_count{reason="Soaking"} > 0
         for: 3h
@@ -108,7 +109,9 @@ groups:
           summary: "{{ $value }} operator replicas report that they are the leader"
           runbook: docs/alerts.md#nodewrighttwoleaders
       - alert: NodeWrightWebhookCertificateExpiring
-        expr: min by (server) (controller_runtime_py_certificate_expiry_timestamp_seconds{server="webhooks"}) - time() < 7 * 24 * 3600
+        expr: >-
+          min by (server) (controller_runtime_py_certificate_expiry_timestamp_seconds{server="webhooks"}) - time()
+          < 7 * 24 * 3600
         for: 1h
         labels:
           severity: warning
@@ -125,7 +128,8 @@ groups:
           runbook: docs/alerts.md#nodewrightwatchrestarts
       - alert: NodeWrightPassesFail
         # A failing reconcile is retried with backoff, at most 18 minutes apart.
-        expr: sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller="nodewright"}[20m])) > 0
+        expr: >-
+          sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller="nodewright"}[20m])) > 0
         for: 1h
         labels:
           severity: warning

@@ -1,4 +1,4 @@
-"""``python -m nodewright.agent MODE ROOT_MOUNT COPY_DIR``: the agent where its script is not installed."""
+"""``python -m nodewright.agent MODE ROOT_MOUNT COPY_DIR``: runs the agent without its console script."""
 
 import sys
 

@@ -44,7 +44,7 @@ _PROCPS: Final = (
     "/usr/lib/systemd/system/procps.service",
 )
 _RERUN: Final = re.compile(r"^([^_]*)-r[0-9a-f]{8}_")
-"""What a rerun adds to a resource ID (CON-21)."""
+"""Matches the part that a rerun adds to a resource ID (CON-21)."""
 
 
 class InterruptRun:
@@ -115,7 +115,7 @@ class InterruptRun:
         return self._finish(name, command, self._execute(name, command))
 
     def _reload_kernel_parameters(self, name: str, command: Sequence[str]) -> bool:
-        """Only Debian and its relatives have a `procps` service; elsewhere `systemd-sysctl` does the same."""
+        """Reload sysctl settings. Only Debian-based hosts have a `procps` service; others use `systemd-sysctl`."""
         try:
             code = self._execute(name, command)
         except AgentError as error:
@@ -255,8 +255,8 @@ def commands(interrupt: Interrupt) -> list[tuple[str, ...]]:
 def _named_commands(interrupt: Interrupt) -> list[tuple[str, tuple[str, ...]]]:
     """The commands with the names of their markers.
 
-    The services of a `restart_all_services` have the markers of a `service_restart`. So the Job's second container,
-    which is there for agents that ignore these services, finds them finished (SAF-9).
+    The services of a `restart_all_services` use the markers of a `service_restart`. The Job's second container exists
+    for agents that ignore these services, so with this agent it finds them finished (SAF-9).
     """
     if interrupt.type == "node_restart":
         return [("node_restart_0", ("reboot",))]

@@ -47,7 +47,7 @@ class Settings:
     write_logs: bool = True
     always_run: bool = False
     reapply_on_reboot: bool = False
-    """What was done before the host's last boot does not count (RTR-5)."""
+    """Ignore flags that were written before the host's last boot (RTR-5)."""
 
     boot_id: str | None = None
     """The host's boot ID before the reboot. Set only for reboot interrupts."""

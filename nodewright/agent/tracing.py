@@ -130,7 +130,7 @@ def _attributes(values: Mapping[str, str | int]) -> list[dict[str, Any]]:
 
 
 def _url(environment: Mapping[str, str]) -> str:
-    """The endpoint for traces is used as it is; the general one is a base."""
+    """Return the traces endpoint unchanged if it is set, else the general endpoint plus `/v1/traces`."""
     base = environment.get(ENDPOINT, "").strip().rstrip("/")
     return environment.get(TRACES_ENDPOINT, "").strip() or f"{base}/v1/traces"
 

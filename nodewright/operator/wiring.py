@@ -125,9 +125,9 @@ class Outside:
     """The operator's external dependencies. A simulation supplies its own API server and clock."""
 
     reader: Client
-    """Without a fence."""
+    """The client for reads and for writes that need no lease. It has no fence."""
     writer: Client
-    """Checks the elector's fence before each write."""
+    """The leader's client. It checks the elector's fence before each write."""
     metrics: RuntimeMetrics
     tracing: Tracing
     clock: Clock

@@ -2,7 +2,8 @@
 {{- define "nodewright.settings" -}}
 agentImage defaultInterval planInterval imagePullSecret copyDirRoot agentLogRoot reapplyOnReboot runtimeRequiredTaint
 jobStageTimeout jobBackoffLimit jobTtlSucceeded jobTtlFailed jobRetain enableWebhooks webhookPort legacyCleanupDelay
-publishLegacyMetrics leaderElect metricsPort metricsSecure metricsCertFile metricsKeyFile webhookCertFile webhookKeyFile probePort logLevel logFormat
+publishLegacyMetrics leaderElect metricsPort metricsSecure metricsCertFile metricsKeyFile
+webhookCertFile webhookKeyFile probePort logLevel logFormat
 failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpointsFile
 {{- end }}
 
@@ -67,7 +68,7 @@ failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpoint
 {{- if and (include "nodewright.webhookPort" .) (not .Values.webhookCertFile) }}yes{{ end }}
 {{- end }}
 
-{{/* `helm upgrade --reuse-values` ignores values.yaml, so newer values may be missing. Read them as `(.Values.a).b`. */}}
+{{/* `helm upgrade --reuse-values` ignores values.yaml, so newer values may be missing. Use `(.Values.a).b`. */}}
 {{- define "nodewright.createsPackageServiceAccount" -}}
 {{- if or (.Values.packageServiceAccount).create (and (.Values.openshift).enabled (not .Values.packageServiceAccountName)) }}yes{{ end }}
 {{- end }}

@@ -158,7 +158,7 @@ spec:
       {{- $taint := .Values.runtimeRequiredTaint | default "nodewright.nvidia.com=runtime-required:NoSchedule" }}
       {{- $key := regexFind "^[^=:]+" $taint }}
       {{- $value := regexFind "=[^:]*" $taint | trimPrefix "=" }}
-      {{- /* The operator may drain its own node, and must restart even if all nodes are cordoned or tainted (CON-28). */}}
+      {{- /* The operator may drain its own node, and must restart if all nodes are cordoned or tainted (CON-28). */}}
       tolerations:
         - key: node.kubernetes.io/unschedulable
           operator: Exists

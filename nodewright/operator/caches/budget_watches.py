@@ -1,7 +1,7 @@
 """The PodDisruptionBudgets that a reboot has to honor, and the pods that they cover (SAF-12).
 
-A watch starts when the drain of a node first asks, and ends when no drained node needs it: one for the budgets of a
-namespace, and one for the pods of each budget that covers a pod on such a node.
+A watch starts when a node's drain first needs it, and ends when no draining node does. There is one for the budgets of
+each namespace, and one for the pods of each budget that covers a pod on a draining node.
 """
 
 import math
@@ -54,7 +54,7 @@ class BudgetWatches:
         self._changed = changed
         self._namespaces_of: dict[str, frozenset[str]] = {}
         self._selections_of: dict[str, frozenset[str]] = {}
-        """By node, `namespace/label selector` of each budget."""
+        """Maps each node to the `namespace/label selector` of each of its budgets."""
         self._started: dict[str, float] = {}
         self._healthy: dict[str, Mapping[str, int]] = {}
         self._budgets = InformerSet(self._watch_budgets, synced=self._budgets_changed)

@@ -50,7 +50,7 @@ class CheckedPodWatches:
         self._update()
 
     def forget(self, cr: str) -> None:
-        """The NodeWright checks no pods any more."""
+        """Stop watching pods for this NodeWright."""
         if self._wanted.pop(cr, None) is not None:
             self._update()
 

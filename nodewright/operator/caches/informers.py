@@ -124,30 +124,30 @@ def add_indexes(stores: Stores) -> None:
 
 
 def by_cr(item: Job | Pod | ConfigMap) -> Iterable[str]:
-    """The CR that the label names."""
+    """Index an object by the NodeWright in its label."""
     cr = item.metadata.labels.get(keys.LABEL_NAME)
     return (cr,) if cr else ()
 
 
 def by_cr_and_node(item: Job | Pod) -> Iterable[str]:
-    """The CR and the node that the labels name. Pulls are filed under `PULLS`, since they are no work on a node."""
+    """Index an object by NodeWright and node. Image pulls go under `PULLS`, because they do not change a node."""
     labels = item.metadata.labels
     cr, node = labels.get(keys.LABEL_NAME), PULLS if keys.is_pull(labels) else labels.get(keys.LABEL_NODE)
     return (f"{cr}/{node}",) if cr and node else ()
 
 
 def by_node(item: Job | Pod) -> Iterable[str]:
-    """The node that the label names, except for a pull."""
+    """Index an object by the node in its label. Image pulls are not indexed."""
     node = item.metadata.labels.get(keys.LABEL_NODE)
     return (node,) if node and not keys.is_pull(item.metadata.labels) else ()
 
 
 def by_reboot(job: Job) -> Iterable[str]:
-    """`REBOOT` for a reboot Job whose outcome is not recorded yet."""
+    """Index a reboot Job under `REBOOT` until its outcome is recorded."""
     return (REBOOT,) if keys.BOOT_ID in job.metadata.annotations and not job.marked else ()
 
 
 def by_meta_label(item: ConfigMap) -> Iterable[str]:
-    """The CR that a node metadata ConfigMap belongs to."""
+    """Index a node metadata ConfigMap by its NodeWright."""
     cr = item.metadata.labels.get(keys.NODE_META_LABEL)
     return (cr,) if cr else ()

@@ -29,11 +29,11 @@ from nodewright.operator.caches.volume_names import VolumeNames
 MOST_NODES: Final = 500
 MOST_SELECTORS: Final = 100
 Enqueue = Callable[[str, bool], None]
-"""Enqueues a NodeWright. The second argument says whether the reconcile is urgent."""
+"""Enqueues a NodeWright. The second argument is True if the reconcile is urgent."""
 
 
 class PodWatches:
-    """The pods that drains depend on. `has_asked(uid)` tells whether the operator requested a pod's eviction.
+    """The pods that drains depend on. `has_asked(uid)` returns whether the operator requested a pod's eviction.
 
     `budgets` and `volumes` look up what a reboot depends on, for as long as a node's pods are watched.
     """

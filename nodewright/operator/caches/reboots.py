@@ -1,8 +1,8 @@
 """The reboots in progress, of all NodeWrights, and the last check before another one starts (SAF-12).
 
-A plan decides node by node, and several NodeWrights write concurrently, so two plans can count on the same allowance of
+A plan decides node by node, and several NodeWrights write concurrently, so two plans can rely on the same allowance of
 a budget. `Reboots.admit` therefore repeats the check right before a node's writes, and counts the node as rebooting
-from then on. After a restart of the operator the reboot Jobs alone say which nodes are rebooting.
+from then on. After a restart of the operator the reboot Jobs alone show which nodes are rebooting.
 """
 
 import math
@@ -42,7 +42,7 @@ class Reboots:
         self._stores = stores
         self._pods = pods
         self._starting: dict[str, float] = {}
-        """Nodes whose reboot Job is being created, and until when they count without it."""
+        """Nodes whose reboot Job is being created, and until when each counts as rebooting without a Job."""
         self._by_jobs: set[str] | None = None
         stores.jobs.subscribe(self._job_changed)
         stores.nodes.subscribe(self._node_changed)
@@ -65,7 +65,7 @@ class Reboots:
 
     @contextmanager
     def admit(self, cr: CR, plan: NodePlan) -> Iterator[bool]:
-        """Whether the node's writes may be carried out within the block. False only for a reboot that has to wait."""
+        """Yield whether the node's writes may proceed. It is False only for a reboot that has to wait."""
         node = plan.node.name
         if cr.spec is None or not any(map(_reboots, plan.creates)):
             yield True

@@ -123,10 +123,10 @@ def _parse_policy(source: DeploymentPolicyObject) -> Policy:
 
 
 class WorkloadPods(Protocol):
-    """What is known of workload pods; see `PodWatches`."""
+    """Read access to the watched workload pods. `PodWatches` implements it."""
 
     def of_node(self, node: str) -> tuple[WorkloadPod, ...] | None:
-        """All pods of a node that is drained; None until they are known."""
+        """All pods of a draining node; None until they are known."""
 
     def protected(self, query: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Running pods with these labels, by node; None until they are known."""
@@ -140,11 +140,11 @@ class StoredObjects:
         self._pods = pods
 
     def jobs_on(self, cr: str, node: str) -> tuple[Job, ...]:
-        """The Jobs of a CR name on a node."""
+        """The NodeWright's Jobs on a node."""
         return self._stores.jobs.by_index(BY_CR_AND_NODE, f"{cr}/{node}")
 
     def jobs_of(self, cr: str) -> tuple[Job, ...]:
-        """All Jobs of a CR name."""
+        """All Jobs of the NodeWright with this name."""
         return self._stores.jobs.by_index(BY_CR, cr)
 
     def jobs_at(self, node: str) -> tuple[Job, ...]:
@@ -152,32 +152,32 @@ class StoredObjects:
         return self._stores.jobs.by_index(BY_NODE, node)
 
     def pods_on(self, cr: str, node: str) -> tuple[Pod, ...]:
-        """The stage pods of a CR name on a node."""
+        """The NodeWright's stage pods on a node."""
         return self._stores.pods.by_index(BY_CR_AND_NODE, f"{cr}/{node}")
 
     def pull_jobs(self, cr: str) -> tuple[Job, ...]:
-        """The pull Jobs of a CR name."""
+        """The NodeWright's image pull Jobs."""
         return self.jobs_on(cr, PULLS)
 
     def pull_pods(self, cr: str) -> tuple[Pod, ...]:
-        """The pods of those Jobs."""
+        """The pods of the NodeWright's image pull Jobs."""
         return self.pods_on(cr, PULLS)
 
     def configmaps_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The packages' ConfigMaps of a CR name."""
+        """The NodeWright's package ConfigMaps."""
         return self._stores.configmaps.by_index(BY_CR, cr)
 
     def metadata_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The nodes' metadata ConfigMaps of a CR name."""
+        """The NodeWright's node metadata ConfigMaps."""
         return self._stores.metadata.by_index(BY_CR, cr)
 
     def configmap(self, name: str) -> ConfigMap | None:
-        """The ConfigMap of that name, of either kind."""
+        """The package or node metadata ConfigMap with this name."""
         key = self._stores.key(name)
         return self._stores.configmaps.get(key) or self._stores.metadata.get(key)
 
     def workload_pods(self, node: str) -> tuple[WorkloadPod, ...] | None:
-        """All pods of a node that is drained; None until they are known."""
+        """All pods of a draining node; None until they are known."""
         return self._pods.of_node(node)
 
     def protected_pods(self, selector: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:

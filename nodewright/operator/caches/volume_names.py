@@ -1,6 +1,6 @@
-"""The names under which a node's `status.volumesInUse` lists the volumes of PersistentVolumeClaims (SAF-14).
+"""Maps PersistentVolumeClaims to their volumes' names in a node's `status.volumesInUse` (SAF-14).
 
-The claim and its PersistentVolume are read once, when the drain of a node first asks. Neither kind is watched.
+The claim and its PersistentVolume are read once, when a node's drain first needs them. Neither kind is watched.
 """
 
 import logging
@@ -29,7 +29,7 @@ class VolumeNames:
         self._group: TaskGroup | None = None
         self._lookups = anyio.Semaphore(_PARALLEL_LOOKUPS)
         self._names: dict[str, dict[str, str | None]] = {}
-        """By node and claim; None while it is being read, empty if it attaches nothing."""
+        """Volume names by node and claim. None while the claim is being read; empty if it attaches no volume."""
 
     def start(self, group: TaskGroup) -> None:
         """Read in tasks of `group` from now on."""
@@ -45,7 +45,7 @@ class VolumeNames:
         self._names = {node: names for node, names in self._names.items() if node in nodes}
 
     def of(self, node: str, claims: Collection[str]) -> Mapping[str, str] | None:
-        """The name of each claim that attaches a volume; None until all are known."""
+        """Return the volume name of each claim that attaches a volume; None until all are known."""
         if self._group is None:
             return None
         names = self._names.setdefault(node, {})

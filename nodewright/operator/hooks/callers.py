@@ -22,13 +22,13 @@ class _Calls:
     name: str
     uid: str
     wanted: dict[HookCall, HookCall] = field(default_factory=dict)
-    """Each call in its latest form: the batch is no part of its identity."""
+    """Each call in its latest form: the batch is not part of its identity."""
     running: set[HookCall] = field(default_factory=set)
     replies: dict[HookCall, HookReply] = field(default_factory=dict)
 
 
 class Callers:
-    """Repeats each call every `interval` while plans ask for it. Otherwise its reply is dropped after `interval`."""
+    """Repeats each call every `interval` while plans request it. After that, its reply expires within `interval`."""
 
     def __init__(self, client: HookClient, *, clock: Clock, enqueue: Callable[[str], None]) -> None:
         self._client = client

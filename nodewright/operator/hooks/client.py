@@ -24,7 +24,7 @@ from nodewright.operator.hooks.replies import Response, hook_reply, query_for, q
 
 MOST_CALLS: Final = 16
 MOST_CALLS_PER_ENDPOINT: Final = 8
-"""Fewer than `MOST_CALLS`, so that an endpoint that hangs leaves room for the others."""
+"""Fewer than `MOST_CALLS`, so that an endpoint that hangs cannot block the others."""
 _QUERY_PATH: Final = "/api/v1/query"
 _READ_OF_REPLY: Final = 4 * 1024
 _READ_OF_QUERY: Final = 64 * 1024
@@ -35,12 +35,12 @@ _FAILURES: Final = (
     (aiohttp.ClientConnectorError, "the connection could not be opened"),
     (aiohttp.ClientResponseError, "the response is not valid HTTP"),
 )
-"""What is shown instead of an exception's own message, which names the URL."""
+"""Replacements for the exceptions' own messages, which contain the URL."""
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """What to send for a NodeWright's hook. A hook with a query sends that, and no `body`."""
+    """The request for a NodeWright's hook. A hook with a query sends the query instead of `body`."""
 
     nodewright: str
     hook: Hook
@@ -77,7 +77,7 @@ class HookClient:
             yield
 
     async def send(self, message: Message) -> HookReply:
-        """Make the call. Whatever goes wrong is an unknown reply."""
+        """Make the call. Any failure results in a reply with the verdict `UNKNOWN`."""
         hook, begun = message.hook, self._clock.monotonic()
         attributes = {
             "nodewright.name": message.nodewright,

@@ -1,4 +1,4 @@
-"""The endpoints of `HOOK_ENDPOINTS_FILE`. No error of this module quotes a file, which may hold a secret (HOK-1)."""
+"""The endpoints of `HOOK_ENDPOINTS_FILE`. Errors never quote file contents, which may be secret (HOK-1)."""
 
 import ssl
 from collections.abc import Collection, Mapping
@@ -16,7 +16,7 @@ _LARGEST_FILE: Final = 1024 * 1024
 
 
 class Format(StrEnum):
-    """How an endpoint takes notifications."""
+    """The format in which an endpoint receives notifications."""
 
     CLOUDEVENTS = "cloudevents"
     SLACK = "slack"
@@ -28,7 +28,7 @@ class EndpointError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where and how to call."""
+    """A hook endpoint: its URL, credentials, trusted CAs and format."""
 
     url: URL = field(repr=False)
     token: str = field(default="", repr=False)
@@ -37,7 +37,7 @@ class Endpoint:
     format: Format = Format.CLOUDEVENTS
 
     def tls(self) -> ssl.SSLContext | bool:
-        """How to verify the server. Raises `EndpointError`."""
+        """Return the TLS context, or True to use the system's CAs. Raises `EndpointError`."""
         return _trusting(self.ca) if self.ca else True
 
 

@@ -1,4 +1,4 @@
-"""What is worth a notification, found by comparing a NodeWright's status with the one before (HOK-6)."""
+"""Derives notifications by comparing a NodeWright's status with its previous status (HOK-6)."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -11,7 +11,7 @@ from nodewright.model.texts import shorten
 
 
 class Kind(StrEnum):
-    """What happened; the end of the CloudEvent's `type`."""
+    """The kind of notification. The value is the suffix of the CloudEvent's `type`."""
 
     BATCH_STARTED = "batch.started"
     NODE_COMPLETED = "node.completed"
@@ -24,7 +24,7 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """One thing that happened."""
+    """One notification about a rollout."""
 
     kind: Kind
     message: str
@@ -36,7 +36,7 @@ class Notice:
 
 
 class Progress:
-    """Follows the statuses of one NodeWright. It starts from the stored one, so a new leader repeats little."""
+    """Follows the statuses of one NodeWright. It starts from the stored status, so a new leader repeats few notices."""
 
     def __init__(self, stored: Mapping[str, Any]) -> None:
         self._nodes: Mapping[str, object] = {}
@@ -62,7 +62,7 @@ class Progress:
     def _finished_nodes(self, status: Mapping[str, Any]) -> Iterator[Notice]:
         before, self._nodes = self._nodes, _map(status.get("nodeStatus"))
         for node, now in self._nodes.items():
-            # A large stored status leaves out complete nodes, so one that was not listed is no news.
+            # A large stored status omits complete nodes, so an unlisted node may have been complete already.
             if now == Status.COMPLETE and before.get(node, now) != now:
                 yield Notice(Kind.NODE_COMPLETED, f"node {node} is complete", node)
             elif now == Status.ERRORING and before.get(node) != now:
@@ -82,7 +82,7 @@ class Progress:
 
 
 def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
-    """The states of the rollout that hold now. A halt is also a stall, and is reported once."""
+    """Yield a notice for each current state of the rollout. A halt is also a stall, and is reported once."""
     listed = status.get("conditions")
     conditions = map(_map, listed if isinstance(listed, list) else ())
     true = {str(each.get("type")): each for each in conditions if each.get("status") == "True"}
@@ -103,5 +103,5 @@ def _of_condition(kind: Kind, what: str, condition: Mapping[str, Any]) -> Notice
 
 
 def _map(value: object) -> Mapping[str, Any]:
-    """A stored status may have been edited into any shape."""
+    """Return the value if it is a mapping, else an empty one. Users can edit a stored status into any shape."""
     return value if isinstance(value, Mapping) else {}

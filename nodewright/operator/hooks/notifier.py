@@ -25,9 +25,9 @@ from nodewright.operator.hooks.replies import printable
 _log = logging.getLogger(__name__)
 RETRY_SECONDS: Final = 600.0
 MOST_QUEUED: Final = 10_000
-"""For each hook; beyond that the oldest notification is dropped."""
+"""The queue limit of each hook. Beyond it, the oldest notification is dropped."""
 _TRIES_IN_ORDER: Final = 5
-"""After so many tries a notification goes behind the others, in case the endpoint rejects only this one."""
+"""After this many tries a notification moves to the back of the queue, in case the endpoint rejects only that one."""
 
 
 @dataclass(slots=True)
@@ -54,7 +54,7 @@ class Notifier:
         )
 
     def follow(self, cr: CR) -> None:
-        """Take the stored status as the starting point, if the NodeWright has just got a `Notify` hook."""
+        """Take the stored status as the starting point, when the NodeWright first has a `Notify` hook."""
         if not _notify_hooks(cr):
             self.forget(cr.name)
         elif cr.name not in self._progress or self._progress[cr.name][0] != cr.meta.uid:
@@ -65,7 +65,7 @@ class Notifier:
         self._progress.pop(name, None)
 
     def observe(self, cr: CR, status: Mapping[str, Any], group: TaskGroup) -> None:
-        """Queue what this status shows to have happened."""
+        """Queue a notification for each change that this status shows."""
         if cr.name not in self._progress:
             return
         now = self._clock.now().timestamp()
@@ -112,7 +112,7 @@ class Notifier:
             queue.append(queued)
 
     async def _send(self, name: str, hook: Hook, queued: _Queued) -> HookReply | None:
-        """Send it; None if the endpoint's format leaves it out."""
+        """Send one notification. Return None if the endpoint's format omits its kind."""
         try:
             is_chat = self._client.endpoints.get(hook.endpoint).format is Format.SLACK
         except EndpointError:
@@ -130,7 +130,7 @@ def _notify_hooks(cr: CR) -> list[Hook]:
 
 
 def _chat_line(name: str, hook: Hook, queued: _Queued) -> Message:
-    """Slack reads `<`, `>` and `&` as markup for mentions and links."""
+    """Build a Slack message. `<`, `>` and `&` are escaped, because Slack reads them as mentions and links."""
     text = html.escape(printable(f"NodeWright {name}: {queued.notice.message}"), quote=False)
     return Message(name, hook, {"text": text, "mrkdwn": False}, queued.notice.node)
 

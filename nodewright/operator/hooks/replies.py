@@ -60,7 +60,7 @@ class _QueryResult(msgspec.Struct):
 
 
 def query_reply(response: Response, endpoint: Endpoint) -> HookReply:
-    """No series allows, any series denies, and an error is unknown."""
+    """Evaluate a Prometheus query: an empty result allows, any series denies, and an error is unknown."""
     is_ok = response.status == HTTPStatus.OK
     if is_ok and response.is_cut and _HAS_SERIES.search(response.body):
         return HookReply(Verdict.DENIED, "the query returned too many series to list")
@@ -106,7 +106,7 @@ def _unexpected(response: Response, endpoint: Endpoint) -> HookReply:
 
 
 def _shown(body: bytes, endpoint: Endpoint, *, is_cut: bool = False) -> str:
-    """One line of at most 1 KiB. An endpoint may repeat the request, so its URL and token are taken out."""
+    """Return the body as one line of at most 1 KiB. The URL and token are masked, since an endpoint may echo them."""
     text = printable(body.decode("utf-8", "replace"))
     secrets = sorted(filter(None, set(_secrets(endpoint))), key=len, reverse=True)
     text = re.sub("|".join(map(re.escape, secrets)), _HIDDEN, text)

@@ -1,4 +1,4 @@
-"""The hooks as the rest of the operator uses them."""
+"""The interface through which the rest of the operator uses hooks."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -55,7 +55,7 @@ class Hooks:
             self._callers.want(cr, plan.hook_calls, self._group)
 
     def published(self, cr: CR | None, status: Mapping[str, Any]) -> None:
-        """Notify of what the status shows."""
+        """Send notifications for the changes in a published status."""
         if self._group is not None and cr is not None:
             self._notifier.observe(cr, status, self._group)
 

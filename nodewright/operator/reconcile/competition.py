@@ -1,7 +1,7 @@
-"""What the leader remembers so that all NodeWrights share the room of MaintenancePolicies (BUD-8, BUD-9).
+"""The leader's in-memory state for sharing MaintenancePolicy budgets among all NodeWrights (BUD-8, BUD-9).
 
 A claim counts from its plan until the cache shows it or its write is known to have failed. The next leader needs none
-of this memory: it lists the Nodes, and hears every NodeWright before it admits a node.
+of this state: it lists the Nodes, and plans every NodeWright before it admits a node.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -38,7 +38,7 @@ class _Competitor:
     """One NodeWright, as of its last plan."""
 
     demand: Demand | None = None
-    """None until it was planned in full since it, or a policy, last changed."""
+    """None from a change of the NodeWright or a policy until the next full plan."""
     waits: bool = False
     claiming: set[str] = field(default_factory=set)
     """The nodes for which it planned a claim that the cache does not show."""
@@ -48,7 +48,7 @@ class _Competitor:
 
 
 class Competition:
-    """Gives each plan its `Rivals`, and requeues the NodeWrights that wait when room may have become free."""
+    """Gives each plan its `Rivals`, and requeues waiting NodeWrights when budget may have become available."""
 
     def __init__(self, stores: Stores, enqueue: Enqueue) -> None:
         self._stores = stores
@@ -61,7 +61,7 @@ class Competition:
     def rivals(self, policies: Iterable[Maintenance], now: float) -> Rivals:
         """The pending claims and the demands of all NodeWrights.
 
-        When a policy changes or a window opens, all are planned again first, or the fastest would get the room.
+        When a policy changes or a window opens, all are planned again first, so the fastest cannot take the budget.
         """
         before, self._policies = self._policies, [(each, each.calendar.admits(now)) for each in policies]
         if not self._policies:
@@ -95,7 +95,7 @@ class Competition:
                 self._wake(but=cr)
 
     def failed(self, cr: str) -> None:
-        """The NodeWright cannot be planned. It wants nothing, so that it holds no other."""
+        """Clear the demand of a NodeWright that cannot be planned, so that it does not block others."""
         self._note_demand(cr, ())
 
     def forget(self, cr: str) -> None:
@@ -124,7 +124,7 @@ class Competition:
         return watched
 
     def retry_after(self) -> float | None:
-        """Seconds until the next claim in doubt stops counting."""
+        """Return the seconds until the next unconfirmed claim expires."""
         ends = [until for each in self._competitors.values() for until in each.in_doubt.values()]
         return min(ends) - anyio.current_time() if ends and self._stores.maintenance else None
 

@@ -131,7 +131,7 @@ class Executor:
     # --- what the next snapshot has to know ---------------------------------------------------------------------------
 
     def busy(self, cr: CR) -> Mapping[str, Pick | None]:
-        """The nodes with writes in flight, and the pick that each will have."""
+        """Return the nodes with writes in flight, each with the `Pick` that it will have."""
         return {key.name: pick for key, pick in self._memory(cr).running.items() if key.kind == "Node"}
 
     def writing(self, name: str) -> set[str]:
@@ -144,7 +144,7 @@ class Executor:
         return self._memory(cr).answers.refused(anyio.current_time())
 
     def unproven(self, cr: CR) -> Mapping[str, int]:
-        """By Job name, how many times in a row it failed without evidence (JOB-6)."""
+        """Return, by Job name, the consecutive failures that were not attributed to the package (JOB-6)."""
         counts = self._memory(cr).unproven
         if counts:
             nodes = {node.metadata.uid for node in self._stores.nodes.values()}
@@ -158,7 +158,7 @@ class Executor:
         return job.metadata.uid if job is not None else ""
 
     def given(self, cr: CR) -> Mapping[int, int]:
-        """By rollout, the next order number after those of the picks that were written (ROL-14)."""
+        """Return, by rollout, the next order number that no written `Pick` has used (ROL-14)."""
         return self._memory(cr).given
 
     def forget(self, name: str) -> None:
@@ -190,7 +190,7 @@ class Executor:
         self._submit_nodes(this, plan, missing)
         self._submit_deletes(this, plan)
         if plan.status is not None and plan.status.urgent:
-            # Status shows a new batch while its nodes are picked, before their Jobs are created.
+            # Status shows a new batch while its nodes are selected, before their Jobs are created.
             self._status.offer(source, cr.published, plan.status)
         await this.writes.wait(WAIT_SECONDS)
         if plan.status is not None and not plan.status.urgent:
@@ -388,7 +388,7 @@ class Executor:
         )
 
     def _memory(self, cr: CR) -> WriteMemory:
-        """The write memory of this NodeWright; an earlier one of the same name has another (CHG-13)."""
+        """Return the NodeWright's write memory. A recreated NodeWright gets a new one (CHG-13)."""
         found = self._memories.get(cr.name)
         if found is None or found.uid != cr.meta.uid:
             found = self._memories[cr.name] = WriteMemory(cr.meta.uid, cr.meta.generation)

@@ -43,7 +43,7 @@ class Planner(Protocol):
         """Warm the node cache; return True when it is full."""
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
-        """What this reconcile does."""
+        """Return the plan for one reconcile."""
 
     def forget(self, cr_name: str) -> None:
         """Drop what is kept of a deleted NodeWright."""

@@ -114,7 +114,7 @@ def _concerned_by_cr(stores: Stores, catalog: Catalog) -> Callable[[Change[NodeW
 
 
 def _maintenance_changed(controller: Controller, stores: Stores, change: Change[MaintenancePolicyObject]) -> None:
-    """A MaintenancePolicy binds every NodeWright. Its store is never synced without the CRD, so it is no source."""
+    """Enqueue every NodeWright. The store is not a controller source, because it never syncs without the CRD."""
     old, new = change.old, change.new
     if old is None or new is None or bytes(old.spec) != bytes(new.spec):
         for name in sorted(stores.nodewrights.keys()):
@@ -169,7 +169,7 @@ def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
 
 
 def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list[str]:
-    """The CRs whose health checks run on the node, if it reports something new or other CRs' work changed (HLT-3)."""
+    """Return the NodeWrights checking the node's health, if its status or the operator's keys changed (HLT-3)."""
     old, new = change.old, change.new
     if old is None or new is None:
         return []
@@ -286,7 +286,7 @@ def concerned_by_node(node: Node, crs: Collection[CR]) -> set[str]:
 
 
 def _bearers(node: Node) -> set[str]:
-    """Names of the CRs that have a bookkeeping key on the node."""
+    """Return the names of the NodeWrights that have an annotation on the node."""
     return {
         key[len(prefix) :]
         for key in node.metadata.annotations

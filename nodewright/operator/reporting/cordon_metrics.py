@@ -55,7 +55,7 @@ class CordonMetrics(Collector):
             self._tallies[cr] = _Tally(0.0, tally.nodes, self._clock.now().timestamp())
 
     def describe(self) -> Iterable[CounterMetricFamily]:
-        """The families without series, for the registry's check of names."""
+        """Return the metric families without samples, so that the registry can check their names."""
         return [
             CounterMetricFamily(f"{prefix}_out_of_service_seconds", _MEANING, labels=(f"{prefix}_name",))
             for prefix in self._prefixes

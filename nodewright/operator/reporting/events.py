@@ -16,10 +16,10 @@ class EventSink(Protocol):
     """Receives events. It never raises or blocks."""
 
     def on_node(self, node: Node, event: Event) -> None:
-        """An event that came with a node's writes."""
+        """Record an event that accompanies a node's writes."""
 
     def on_cr(self, cr: CR, event: Event) -> None:
-        """An event about a CR, or about the node it names."""
+        """Record an event about a NodeWright, or about the node that the event names."""
 
 
 class PlanEvents:

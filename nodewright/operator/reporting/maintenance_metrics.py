@@ -20,7 +20,7 @@ _MEANINGS: Final = {
 
 
 class MaintenanceMetrics(Collector):
-    """Safe to scrape from another thread: the values are replaced as a whole."""
+    """Exports each MaintenancePolicy's gauges. Safe to scrape from another thread: values are replaced as a whole."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._values: Mapping[str, Mapping[str, int | None]] = {}
@@ -41,7 +41,7 @@ class MaintenanceMetrics(Collector):
         }
 
     def describe(self) -> Iterable[GaugeMetricFamily]:
-        """The families without series, for the registry's check of names."""
+        """Return the metric families without samples, so that the registry can check their names."""
         return [_family(name) for name in _MEANINGS]
 
     def collect(self) -> Iterable[GaugeMetricFamily]:

@@ -65,7 +65,7 @@ _Samples = Mapping[str, Iterable[_Sample]]
 
 
 class _PerPackage:
-    """The samples of each package by state or stage. Made at the scrape: statuses are built far more often."""
+    """The samples of each package by state or stage. Built at scrape time, since statuses change more often."""
 
     def __init__(self, packages: list[tuple[str, str]], kinds: Iterable[str], counts: Counter[tuple[str, str, str]]):
         self._packages, self._kinds, self._counts = packages, kinds, counts
@@ -76,7 +76,7 @@ class _PerPackage:
 
 
 class DomainMetrics(Collector):
-    """The series of OBS-1, registered with `registry`; `publish_legacy`: also as `skyhook_*` with label `skyhook_name`.
+    """Exports the rollout metrics (OBS-1). `publish_legacy` also exports them as `skyhook_*`, labelled `skyhook_name`.
 
     Safe to scrape from another thread: what is published is replaced as a whole and never changed.
     """
@@ -111,7 +111,7 @@ class DomainMetrics(Collector):
         self._config_held[cr_name] = [((package,), changed) for package, changed in sorted(config.items())]
 
     def defer(self, cr_name: str, since: float | None) -> None:
-        """Sets the start of the oldest hold by protected pods (WRK-8). Without one there is no series."""
+        """Set when the longest wait for protected pods began (WRK-8). None removes the series."""
         self._oldest_hold[cr_name] = since
 
     def names(self) -> list[str]:
@@ -133,7 +133,7 @@ class DomainMetrics(Collector):
         self._config_held = {}
 
     def describe(self) -> Iterable[GaugeMetricFamily]:
-        """The families without series, for the registry's check of names."""
+        """Return the metric families without samples, so that the registry can check their names."""
         return [self._family(prefix, family) for prefix in self._prefixes for family in _FAMILIES]
 
     def collect(self) -> Iterable[GaugeMetricFamily]:

@@ -1,4 +1,4 @@
-"""Keeps the status and the metrics of every MaintenancePolicy current, also where no NodeWright exists (BUD-14)."""
+"""Keeps the status and the metrics of every MaintenancePolicy up to date, even if no NodeWright exists (BUD-14)."""
 
 import asyncio
 import logging
@@ -29,7 +29,7 @@ RETRY_SECONDS: Final = 10.0
 
 
 class MaintenanceStatus:
-    """Runs in the leader. Create it once: the stores keep their subscribers."""
+    """Publishes the policies' status on the leader. Create it once: the stores keep their subscribers."""
 
     def __init__(
         self,

@@ -18,7 +18,7 @@ def operations(node: Node, patch: NodePatch, *, resource_version: str) -> list[O
     """Return the operations for `node`; empty if nothing would change.
 
     `resource_version` is the newest version at which the node read like this. Two nodes that give equal lists pass the
-    same tests, which is how a rejection is told apart from a lost race.
+    same tests, which distinguishes a rejection from a lost race.
     """
     parts = [
         *map_operations("/metadata/annotations", node.metadata.annotations, patch.annotations),
@@ -54,7 +54,7 @@ def condition_operations(node: Node, entries: Sequence[Mapping[str, Any]]) -> li
 
 
 def map_operations(path: str, current: Mapping[str, str], changes: Mapping[str, str | None]) -> Iterator[Operation]:
-    """Changes of labels or annotations at `path`, each after a test of what `current` shows; None removes a key."""
+    """Yield operations for the labels or annotations at `path`. Each tests its `current` value; None removes a key."""
     if not changes:
         return
     if not current:

@@ -45,7 +45,7 @@ is then planned again, and the next plan creates what is missing, as after a cra
 
 
 Admit = Callable[[CR, NodePlan], AbstractContextManager[bool]]
-"""Surrounds a node's writes. If it yields False, they are not carried out and the node is planned again (SAF-12)."""
+"""Wraps a node's writes. If it yields False, they are skipped and the node is planned again (SAF-12)."""
 
 
 def admit_all(_cr: CR, _plan: NodePlan) -> AbstractContextManager[bool]:
@@ -135,7 +135,7 @@ class NodeSequence:
             if not is_refusal(error) and getattr(error, "sent", None) is not False:
                 memory.note(plan.pick)  # it may have been stored, and an order number is used only once (ROL-14)
                 memory.doubt(plan)
-                await self._nodes.look_again(plan)  # before another node is picked in its place (ROL-10)
+                await self._nodes.look_again(plan)  # before another node is selected in its place (ROL-10)
             raise
         memory.note(plan.pick)
         memory.in_doubt.pop(plan.node.name, None)

@@ -87,7 +87,7 @@ class NodeWrites:
                 return True
             await self._cluster.patch(target, sent, PatchType.JSON)
         except Invalid as error:
-            # A failed test and an invalid patch get the same response. Only the live node tells them apart.
+            # A failed test and an invalid patch get the same response. Only the live node distinguishes them.
             live = await self._cluster.refresh(target)
             if live is None or _operations(live, plan, self._version(live)) != sent or _moved(live, plan):
                 if await self._released(target, plan, live, tally):

@@ -43,7 +43,7 @@ LEAST_SECONDS: Final = 300.0
 It is shorter than `DEFAULT_INTERVAL`, so the next periodic reconcile tries the full status again.
 """
 FRUITLESS_SECONDS: Final = 300.0
-"""When a patch that the API server accepted but pruned is sent again: the CRD may have been upgraded meanwhile."""
+"""The delay before resending a patch that the API server pruned. The CRD may have been upgraded by then."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +179,7 @@ class StatusWriter:
 
     def _due(self, lane: _Lane, offer: _Offer) -> float:
         """When the offer may be written."""
-        # A new batch follows the write of the last one's evaluation, and its Jobs wait: it has a second of its own.
+        # A new batch comes right after the write that ends the last one, and its Jobs wait, so it is paced separately.
         last = lane.last_batch_start if offer.draft.at_once else lane.last_write
         # A truncated status is built from all nodes, however little is left of it.
         size = MAX_BYTES if lane.is_truncated else memoryview(offer.source.status).nbytes

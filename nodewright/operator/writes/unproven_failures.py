@@ -25,7 +25,7 @@ class _Count:
 
 
 class Unproven:
-    """The counts of one CR, by the name that the deleted Job had and the next one will have."""
+    """The failure counts of one NodeWright, by Job name. A replacement Job has the same name."""
 
     def __init__(self) -> None:
         self._counts: dict[str, _Count] = {}
@@ -34,7 +34,7 @@ class Unproven:
         return bool(self._counts)
 
     def note(self, job: Job, count: int, *, now: float) -> None:
-        """The Job is being deleted after `count` failures in a row."""
+        """Record that the Job is being deleted after `count` consecutive failures."""
         meta = job.metadata
         node, package = meta.annotations.get(keys.NODE_UID, ""), meta.labels.get(keys.LABEL_PACKAGE, "")
         self._counts[meta.name] = _Count(count, meta.uid, node, package, now)

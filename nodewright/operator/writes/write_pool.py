@@ -79,7 +79,7 @@ class WritePool:
             lane.clear()
 
     def submit(self, work: Work, urgency: Urgency = Urgency.REPORTS) -> None:
-        """Run `work` as soon as there is room. Raises RuntimeError when the pool does not run."""
+        """Run `work` as soon as a slot is free. Raises RuntimeError if the pool is not running."""
         if self._group is None:
             raise RuntimeError("the write pool is not running: only the leader writes")
         self._waiting[urgency].append((next(self._numbers), tracing.get_current(), work))
