@@ -76,8 +76,9 @@ class Malformed(msgspec.Struct, frozen=True):
 
 _EMPTY: NodeState = {}
 _KNOWN = frozenset({
-    "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation", "configKeys",
-    "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId", "forceSteps",
+    "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
+    "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
+    "forceSteps",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -189,21 +190,21 @@ def _is_semver(version: str) -> bool:
 def _text(fields: Mapping[str, object], name: str) -> str:
     value = fields.get(name, "")
     if not isinstance(value, str):
-        raise ValueError(f"{name} is not text")  # noqa: TRY004 - one kind of fault for the caller
+        raise ValueError(f"{name} is not a string")  # noqa: TRY004 - the caller catches only ValueError
     return value
 
 
 def _number(fields: Mapping[str, object], name: str) -> int:
     value = fields.get(name, 0)
     if not isinstance(value, int) or isinstance(value, bool):
-        raise ValueError(f"{name} is not a whole number")  # noqa: TRY004
+        raise ValueError(f"{name} is not an integer")  # noqa: TRY004
     return value
 
 
 def _texts(fields: Mapping[str, object], name: str) -> tuple[str, ...]:
     value = fields.get(name) or []
     if not isinstance(value, list) or not all(isinstance(v, str) for v in value):
-        raise ValueError(f"{name} is not a list of texts")
+        raise ValueError(f"{name} is not a list of strings")
     return tuple(value)
 
 

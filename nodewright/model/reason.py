@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-NEXT_PASS: Final = "the next pass"
+NEXT_PASS: Final = "the operator reconciles again"
 """The `release` of a wait that ends by itself, once the operator's writes are stored."""
 
 
@@ -81,7 +81,7 @@ class Code(StrEnum):
 
 
 class Reason(msgspec.Struct, frozen=True, gc=False):
-    """Why something is waiting (`text`), and what unblocks it (`release`)."""
+    """Why something is waiting (`text`). `release` completes the sentence "Unblocks when: ..."."""
 
     code: Code
     text: str

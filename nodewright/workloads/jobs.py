@@ -40,7 +40,8 @@ _MAX_NAME_IN_CONTAINER: Final = 43
 _COPY: Final = f"""\
 there=$SKYHOOK_DIR
 mkdir -p "{HOST_ROOT}/$there" && cd -P "{HOST_ROOT}/$there" && case $PWD in {HOST_ROOT}/*) ;; *) false ;; esac ||
-there=`chroot {HOST_ROOT}/ /bin/sh -c 'mkdir -p "$SKYHOOK_DIR" && cd -P "$SKYHOOK_DIR" && pwd'` && cd "{HOST_ROOT}/$there" || exit 1
+there=`chroot {HOST_ROOT}/ /bin/sh -c 'mkdir -p "$SKYHOOK_DIR" && cd -P "$SKYHOOK_DIR" && pwd'` \
+&& cd "{HOST_ROOT}/$there" || exit 1
 cp -rf {PACKAGE_DIR}/* . || {{ rm -rf configmaps && cp -rf {PACKAGE_DIR}/* .; }}
 """
 
@@ -80,8 +81,8 @@ def stage_job(
     differs from the spec's; the default is the spec's keys.
     """
     template = _template(
-        package, Same(tolerations_of(cr)), cr.name, cr.meta.uid, package_name, entry.version, entry.stage, entry.generation, settings,
-        tuple(package.config_map) if mounted is None else mounted, image_of(package, entry),
+        package, Same(tolerations_of(cr)), cr.name, cr.meta.uid, package_name, entry.version, entry.stage,
+        entry.generation, settings, tuple(package.config_map) if mounted is None else mounted, image_of(package, entry),
     )  # fmt: skip
     own = template.agent_env
     if entry.rerun_id:

@@ -29,8 +29,8 @@ from nodewright.model.pick import Claim
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.snapshot import Snapshot
 
-_UNHEARD: Final = Reason(Code.EVALUATION, "the other NodeWrights are being evaluated", NEXT_PASS)
-_UNSETTLED: Final = Reason(Code.EVALUATION, "a node that is next in line is still being read or written", NEXT_PASS)
+_UNHEARD: Final = Reason(Code.EVALUATION, "waiting for the other NodeWrights to be evaluated", NEXT_PASS)
+_UNSETTLED: Final = Reason(Code.EVALUATION, "waiting for the operator to read or update an earlier node", NEXT_PASS)
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
 """The codes, by prefix, with which one node holds its whole `together` domain (HOK-3, WRK-2, WRK-6)."""
 
@@ -121,7 +121,7 @@ class Admission:
             shortages=self._waits.shortages(self._pending | self._claims.keys()),
         )
 
-    # --- before the batches ---------------------------------------------------------------------------------------------
+    # --- before the batches -------------------------------------------------------------------------------------------
 
     def _reserve_rest(self, in_flight: set[str]) -> Iterator[tuple[str, Claim | None]]:
         """The rest of domains that were written in part, each with its claim if there is room for it (BUD-7)."""
@@ -163,7 +163,7 @@ class Admission:
             (_, (_, cr)), want = self._rivals.pop(0)
             self._room.serve(cr, want)
 
-    # --- picking --------------------------------------------------------------------------------------------------------
+    # --- picking ------------------------------------------------------------------------------------------------------
 
     def _sort(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
         """Queue the candidates. Returns those that are decided one by one instead, nodes with failed writes last."""
@@ -294,7 +294,7 @@ class Admission:
         sites = ((self._site(self._facts[name]), holds[name]) for name in sorted(holds.keys() & self._facts.keys()))
         return {place: reason for site, reason in sites for place in self._budgets.queue.whole_domains(site)}
 
-    # --- after picking --------------------------------------------------------------------------------------------------
+    # --- after picking ------------------------------------------------------------------------------------------------
 
     def _explain(
         self,
@@ -345,7 +345,7 @@ class Admission:
         after = frozenset(name for name in working if name in self._room.taken or name in self._ledger.claimed)
         return Want(Precedence.STARTS, tuple(groups), batch.places, after) if after else None
 
-    # --- single questions -----------------------------------------------------------------------------------------------
+    # --- single questions ---------------------------------------------------------------------------------------------
 
     def _site(self, node: NodeFacts) -> Site:
         """Where the node has to be admitted. A new node needs no admission (WIN-5)."""

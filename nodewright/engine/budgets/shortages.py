@@ -17,16 +17,16 @@ def reason_for(denial: Denial, account: Account) -> Reason:
     policy, command = f"MaintenancePolicy {denial.policy}", f"kubectl describe maintenancepolicy {denial.policy}"
     if account.policy.spec is None:
         errors = "; ".join(map(str, account.policy.faults[:3]))
-        text, release = f"{policy} is invalid and admits no node ({errors})", "the policy is corrected or deleted"
+        text, release = f"{policy} is invalid and admits no node ({errors})", "you fix or delete the policy"
     elif denial.code is Code.DOMAIN_BUSY and account.topology is not None:
-        text = f"{policy} opens no further domain (maxDomains {account.topology.max_domains})"
+        text = f"{policy} has reached its limit of open domains (maxDomains {account.topology.max_domains})"
         release = f"the claimed nodes of an open domain complete, or are labelled {keys.IGNORE_LABEL}=true"
     elif denial.code is Code.DOMAIN_TOO_LARGE:
-        text = f"{policy} admits the node's domain only as a whole, and the domain is too large for that"
-        release = "the limit that it exceeds is raised, or topology.together is turned off"
+        text = f"{policy} starts all nodes of a domain together, and this node's domain is too large"
+        release = "you raise the limit that the domain exceeds, or turn off topology.together"
     else:
-        text = f"{policy} has no room for further unavailable nodes"
-        release = "unavailable nodes are Ready, schedulable and without a claim again, or maxUnavailable is raised"
+        text = f"{policy} allows no more unavailable nodes"
+        release = "an unavailable node is Ready, schedulable and unclaimed again, or you raise maxUnavailable"
     return Reason(denial.code, text, release, command=command)
 
 
@@ -43,7 +43,7 @@ def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection
         text += f", with claims on {listed(users)}" if users else ""
     else:
         users = account.unavailable | coming
-        text += f": {len(users)} of at most {account.limit} are unavailable" + (f" ({listed(users)})" if users else "")
+        text += f": {len(users)} unavailable, limit {account.limit}" + (f" ({listed(users)})" if users else "")
         text += f", and a whole domain needs {room.kept[denial.policy]}" if room.kept[denial.policy] else ""
     if ahead := room.ahead.get(denial.policy):
         text += f"; NodeWright {listed(ahead)} goes first"
@@ -58,7 +58,7 @@ def too_large(policy: str, domains: Iterable[str], limit: str) -> Shortage:
     text = (
         f"MaintenancePolicy {policy} skips domain {listed(shown_domains(domains))}: starting together exceeds {limit}"
     )
-    return Shortage(Code.DOMAIN_TOO_LARGE, f"{text}; raise that limit, or turn topology.together off", None, True)
+    return Shortage(Code.DOMAIN_TOO_LARGE, f"{text}; raise that limit, or turn off topology.together", None, True)
 
 
 def listed(names: Collection[str]) -> str:

@@ -31,7 +31,7 @@ def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: flo
         elif idle_since is not None and (due := max(idle_since, waits_since) + STALLS_AFTER) > now:
             deadlines.append(due)
         elif idle_since is not None:
-            text = f"{message}; no node that uses the room has been in progress for an hour"
+            text = f"{message}; none of these nodes was in progress in the last hour"
             conditions.append(HoldCondition("Stalled", code.value, text))
     return replace(holds, conditions=tuple(conditions), deadlines=tuple(deadlines))
 

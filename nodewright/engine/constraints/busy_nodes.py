@@ -25,7 +25,7 @@ MOST_WATCHED: Final = 50
 _SHOWN: Final = 10
 _READ_AHEAD: Final = 4
 """One further candidate is listed for this many deferred nodes, so that a busy fleet is not searched one by one."""
-_LISTING: Final = Reason(Code.EVALUATION, "the pods of the next nodes are being listed", "they are known")
+_LISTING: Final = Reason(Code.EVALUATION, "waiting for the pod lists of the next nodes", "the pods are listed")
 
 
 @dataclass(slots=True)
@@ -152,8 +152,8 @@ def _reason(node: str, pods: Sequence[str], since: float, until: float) -> Reaso
     named = f": {shortened(list(pods), _SHOWN)}" if pods else ""
     return Reason(
         Code.NODES_BUSY,
-        f"node {node} is deferred since {rfc3339(since)} for its protected pods{named}",
-        f"the pods end; from {rfc3339(until)} (workloads.cordonAfter) the node is cordoned and waits for them",
+        f"node {node} has been deferred since {rfc3339(since)} because it runs protected pods{named}",
+        f"the pods finish; at {rfc3339(until)} (workloads.cordonAfter) the node is cordoned and keeps waiting for them",
         since,
         command=f"kubectl get pods --all-namespaces --field-selector spec.nodeName={node}",
     )

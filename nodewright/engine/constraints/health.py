@@ -30,7 +30,7 @@ def hold(situation: Situation) -> Hold | None:
     conditions = [*_unknown(review), *_under_check(situation)]
     if review.record.halted:
         reason = _halted(situation, review)
-        message = f"{reason.text}: {_failures(situation, review)}; it continues when {reason.release}"
+        message = f"{reason.text}: {_failures(situation, review)}; unblocks when {reason.release}"
         conditions[:0] = [
             HoldCondition("RolloutStopped", reason.code.value, message),
             HoldCondition("Stalled", reason.code.value, message),
@@ -53,15 +53,16 @@ def _all_waiting(situation: Situation, review: Review, reason: Reason) -> dict[s
 def _halted(situation: Situation, review: Review) -> Reason:
     name, health = situation.scope.name, situation.scope.spec.health
     tolerated = health.max_failed if health is not None else 0
-    text = f"the rollout is halted: more nodes have failed at revision {review.record.revision} than maxFailed ({tolerated})"
+    revision = review.record.revision
+    text = f"the rollout is halted: more nodes have failed at revision {revision} than maxFailed ({tolerated}) allows"
     release = (
-        "a fixed version or configuration is applied, the failed nodes recover or are ignored, or maxFailed is raised"
+        "you apply a fixed version or configuration, the failed nodes recover or are ignored, or you raise maxFailed"
     )
     if all(is_present(uid, each, situation.facts) for uid, each in review.record.failed.items()):
         return Reason(Code.TOO_MANY_FAILURES, text, release, command=f"kubectl edit nodewright {name}")
     command = f"kubectl nodewright resume {name}"
     return Reason(
-        Code.TOO_MANY_FAILURES, text, f"{release}; to forgive the nodes that are gone: {command}", command=command
+        Code.TOO_MANY_FAILURES, text, f"{release}; to stop counting removed nodes, run: {command}", command=command
     )
 
 
@@ -78,7 +79,7 @@ def _failure(situation: Situation, uid: str, failed: FailedNode) -> str:
     node = situation.facts[failed.name]
     if node.health is not None and node.health.phase is Phase.FAILED:
         return node.health.failure_text
-    return "a stage failed" if node.failed else "being tried again"
+    return "a stage failed" if node.failed else "being retried"
 
 
 def _recording(situation: Situation) -> Reason:
@@ -87,7 +88,7 @@ def _recording(situation: Situation) -> Reason:
     if answer is None:
         return Reason(Code.EVALUATION, "a failed node is being recorded", NEXT_PASS)
     text = f"ConfigMap {name}, which records failed nodes, was rejected: {shorten(answer.text)}"
-    return Reason(Code.CONFIG_REFUSED, text, "the API server accepts it; the write is retried")
+    return Reason(Code.CONFIG_REFUSED, text, "the API server accepts the ConfigMap; the operator keeps retrying")
 
 
 def _approval(situation: Situation, review: Review) -> Reason:

@@ -22,7 +22,7 @@ STALLS_AFTER: Final = 3600.0
 _REASONS_SHOWN: Final = 5
 _NAMES_SHOWN: Final = 10
 _REFUSED: Final = (Code.HOOK_DENIED, Code.HOOK_UNAVAILABLE)
-_PENDING: Final = Reason(Code.HOOK_PENDING, "waiting for hooks to allow the next nodes", "they allow them")
+_PENDING: Final = Reason(Code.HOOK_PENDING, "waiting for hooks to allow the next nodes", "every hook allows the nodes")
 
 
 class _Refusal(NamedTuple):
@@ -161,7 +161,8 @@ class _Asking:
 def _refusal(call: HookCall, reply: HookReply) -> _Refusal:
     code = Code.HOOK_DENIED if reply.verdict is Verdict.DENIED else Code.HOOK_UNAVAILABLE
     return _Refusal(
-        Reason(code, refusal_text(call, reply), "the hook allows it, or is removed from spec.hooks"), reply.since
+        Reason(code, refusal_text(call, reply), "the hook allows it, or you remove the hook from spec.hooks"),
+        reply.since,
     )
 
 

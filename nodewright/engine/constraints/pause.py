@@ -21,5 +21,5 @@ def reason_of(cr: CR) -> Reason | None:
         code, annotation, verb = Code.PAUSED, keys.PAUSE, "resume"
     else:
         return None
-    text, release = f"the NodeWright is {code.lower()}", f"remove the annotation {annotation}"
+    text, release = f"the NodeWright is {code.lower()}", f"you remove the annotation {annotation}"
     return Reason(code, text, release, command=f"kubectl nodewright {verb} {cr.name}")

@@ -60,13 +60,17 @@ def _gathers_until(situation: Situation, pulls: Mapping[str, Pull], due: Sequenc
 def _pulling(situation: Situation, pull: Pull) -> Reason:
     cr = situation.scope.name
     if pull.is_done:
-        return Reason(Code.PULLING, "waiting for the image pulls of the rest of its batch", "they end, or take long")
+        return Reason(
+            Code.PULLING,
+            "waiting for the other nodes of its batch to pull their images",
+            f"their pulls finish, or none finishes for {GATHER_SECONDS:.0f}s",
+        )
     if pull.job is None and (answer := situation.snapshot.refused.get(job_key(pull.job_name(cr)))) is not None:
         text = f"the Job that pulls its images was rejected: {shorten(answer.text)}"
-        return Reason(Code.JOB_REFUSED, text, "the API server accepts the Job; it is retried", answer.at)
+        return Reason(Code.JOB_REFUSED, text, "the API server accepts the Job; the operator keeps retrying", answer.at)
     selector = f"{keys.LABEL_NAME}={keys.label_value(cr)},{keys.LABEL_STAGE}={keys.PULL_STAGE}"
     command = f"kubectl get pods -n {situation.scope.settings.namespace} -o wide -l {selector}"
-    return Reason(Code.PULLING, "its images are being pulled; it stays in service", "the pull ends", command=command)
+    return Reason(Code.PULLING, "pulling images; the node stays in service", "the pull finishes", command=command)
 
 
 def _failed(situation: Situation, pull: Pull) -> Reason:

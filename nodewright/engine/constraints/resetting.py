@@ -15,8 +15,8 @@ def hold(situation: Situation) -> Hold | None:
         return None
     reason = Reason(
         Code.RESETTING,
-        "a reset is still writing the nodes",
-        f"the reset ends, at the latest at {rfc3339(min(until, LAST_TIME))}",
+        "waiting for a reset to finish updating the nodes",
+        f"the reset finishes, or its hold expires at {rfc3339(min(until, LAST_TIME))}",
         command=f"kubectl annotate nodewright {cr.name} {keys.RESETTING_UNTIL}-",
     )
     return Hold(everywhere=reason, ask_again_at=until)

@@ -141,24 +141,24 @@ def _closure(situation: Situation, policies: Sequence[Maintenance], *, disruptiv
     if frozen:
         policy, freeze = max(frozen, key=lambda each: each[1].end)
         end = "" if freeze.end == math.inf else f" until {rfc3339(freeze.end)}"
-        code, text = Code.FROZEN, f"MaintenancePolicy {policy.name} has the freeze {freeze.name}{end}"
+        code, text = Code.FROZEN, f"MaintenancePolicy {policy.name} has an active freeze, {freeze.name}{end}"
     else:
         # With several policies, name all: which of them is closed changes while the node keeps waiting.
         timed = [each for each in policies if each.calendar.windows]
         policy, names = timed[0], ", ".join(each.name for each in timed)
         what = "a window" if len(timed) == 1 else "a common window"
-        code, text = Code.OUTSIDE_WINDOW, f"disruptive work waits for {what} of MaintenancePolicy {names}"
+        code, text = Code.OUTSIDE_WINDOW, f"disruptive work is waiting for {what} of MaintenancePolicy {names}"
     if opening is not None:
         text += f"; next opening at {rfc3339(opening)}"
         release = (
-            f"that time comes, or the NodeWright has the annotation {keys.URGENT_UNTIL} with a later time than now"
+            f"the opening time is reached, or you set the NodeWright's annotation {keys.URGENT_UNTIL} to a future time"
         )
     elif has_window:
-        text += "; a freeze without an end prevents the next opening"
-        release = "that freeze is removed from the policy"
+        text += "; a freeze with no end time prevents the next opening"
+        release = "you remove that freeze from the policy"
     else:
         text += "; the windows have no common opening within 366 days"
-        release = "the windows are changed so that they overlap"
+        release = "you change the windows so that they overlap"
     urgent = situation.snapshot.cr.meta.annotations.get(keys.URGENT_UNTIL)
     if urgent is not None and parse_instant(urgent) is None:
         text += f" ({keys.URGENT_UNTIL} is ignored: it is not an RFC 3339 time)"

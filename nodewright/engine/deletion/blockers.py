@@ -24,7 +24,7 @@ from nodewright.model.snapshot import CR, Snapshot
 from nodewright.model.write_key import node_key
 
 CONDITION: Final = "DeletionBlocked"
-_WITHOUT: Final = "set uninstall.enabled, and apply beside it, to false to delete without"
+_WITHOUT: Final = "set uninstall.enabled and uninstall.apply to false to skip the uninstall"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +53,8 @@ def find_causes(
     if stuck:
         where = first_names(sorted(stuck), "node")
         causes.append(
-            f"Jobs do not go away on {where}: their pods still end, as under a kubelet that is down, or hold a finalizer; "
-            "bring the node back, delete it, or, if the machine is off, delete the pods with --force"
+            f"Jobs are stuck terminating on {where}: the kubelet may be down, or their pods have a finalizer; "
+            "recover the node, delete it, or, if the machine is off, delete the pods with --force"
         )
     refused = {n.name: answer.text for n in unclean if (answer := snapshot.refused.get(node_key(n.name))) is not None}
     patience = seconds(snapshot.cr.meta.deletion_timestamp) + DELETION_GRACE_SECONDS
@@ -62,7 +62,7 @@ def find_causes(
         wakes.append(patience)
     elif refused:
         name = min(refused)
-        causes.append(f"the writes to {first_names(list(refused), 'node')} do not go through ({name}: {refused[name]})")
+        causes.append(f"cannot update {first_names(list(refused), 'node')} ({name}: {refused[name]})")
     return (Blocked("UninstallPending", "; ".join(causes)) if causes else None), wakes
 
 
@@ -72,16 +72,17 @@ def without_spec(cr: CR, pending: list[Node], other: Blocked | None) -> Blocked:
     A partial spec is never used to start an uninstall.
     """
     where = first_names([node.name for node in pending], "node")
-    text = f"packages are still to be uninstalled on {where}, and the spec cannot be read ({fault_texts(cr.faults)})"
-    text += f"; correct it, or {_WITHOUT}"
+    text = f"uninstalls are pending on {where}, and the spec cannot be read ({fault_texts(cr.faults)})"
+    text += f"; fix the spec, or {_WITHOUT}"
     return Blocked("UninstallPending", f"{text}; {other.message}" if other is not None else text)
 
 
 _HOLDS: Final = frozenset({
-    Code.IGNORED, Code.TAINT, Code.STAGE_FAILED, Code.DRAIN_TIMEOUT, Code.DRAIN_BLOCKED, Code.PROTECTED_PODS, Code.JOB_NAME_TAKEN,
-    Code.JOB_REFUSED, Code.CONFIG_REFUSED, Code.WRITE_FAILED, Code.NEVER_ACKNOWLEDGED, Code.POD_NOT_CREATED, Code.POD_WAITING,
-    Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO, Code.INVALID_SPEC, Code.UNRESPONSIVE,
-    Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
+    Code.IGNORED, Code.TAINT, Code.STAGE_FAILED, Code.DRAIN_TIMEOUT, Code.DRAIN_BLOCKED, Code.PROTECTED_PODS,
+    Code.JOB_NAME_TAKEN, Code.JOB_REFUSED, Code.CONFIG_REFUSED, Code.WRITE_FAILED, Code.NEVER_ACKNOWLEDGED,
+    Code.POD_NOT_CREATED, Code.POD_WAITING, Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO,
+    Code.INVALID_SPEC, Code.UNRESPONSIVE, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
+    Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
 })  # fmt: skip
 """The reasons that block an uninstall until a user acts. All others resolve without help."""
 
@@ -109,7 +110,7 @@ def pending_causes(
     if mode is not Mode.RUN and readable:
         kind = "PausedWithPendingUninstall" if mode is Mode.PAUSED else "DisabledWithPendingUninstall"
         where = first_names([node.name for node in readable], "node")
-        text = f"packages are still to be uninstalled on {where}, but {_switched_off(cr)}, or {_WITHOUT}"
+        text = f"uninstalls are pending on {where}, but {_switched_off(cr)}, or {_WITHOUT}"
         found.append(Blocked(kind, text))
     by_text: dict[str, list[str]] = {}
     for node in readable if mode is Mode.RUN else ():
@@ -117,7 +118,7 @@ def pending_causes(
             by_text.setdefault(cause, []).append(node.name)
     if by_text:
         causes = "; ".join(f"{text} ({first_names(names, 'node')})" for text, names in sorted(by_text.items())[:10])
-        found.append(Blocked("UninstallPending", f"{causes}; mend that, or {_WITHOUT}"))
+        found.append(Blocked("UninstallPending", f"{causes}; fix the cause, or {_WITHOUT}"))
     found += [other] if other is not None else []
     if (
         not found
@@ -157,10 +158,12 @@ def _causes(node: Node, facts: NodeFacts | None, outcome: NodeOutcome | None, dr
     if reason is not None and reason.code is Code.JOB_NOT_DELETED and facts is not None and facts.jobs.abandoned:
         return (reason.text,)  # `find_causes` reports Jobs that are stuck terminating
     ready = next((c.status for c in node.status.conditions if c.type == "Ready"), "True")
-    causes = [] if ready == "True" else ["the node is not Ready: nothing runs there"]
+    causes = [] if ready == "True" else ["the node is not Ready, so no Job can run on it"]
     reboot = facts.jobs.endless_reboot() if facts is not None else ""
     return (
-        [*causes, f"interrupt Job {reboot} reboots and has no deadline: it ends when it succeeds"] if reboot else causes
+        [*causes, f"interrupt Job {reboot} reboots the node and has no deadline, so it runs until it succeeds"]
+        if reboot
+        else causes
     )
 
 
@@ -174,7 +177,7 @@ def tell_blocked(cr: CR, blocked: Blocked | None, reported: Reported, active: di
     if blocked is None:
         return
     key = (CONDITION, "", "")
-    active[key] = Event(EventType.WARNING, CONDITION, "Reconcile", f"the deletion waits: {blocked.message}")
+    active[key] = Event(EventType.WARNING, CONDITION, "Reconcile", f"the deletion is blocked: {blocked.message}")
     if shows_blocked(cr):
         reported.add(key)  # emitted before this operator started
 

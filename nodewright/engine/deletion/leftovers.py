@@ -90,7 +90,7 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
             continue
         jobs = _own_jobs(snapshot, record)
         plan = (
-            leave(cache.scope.keys, record.node, jobs, why="its node left the selection")
+            leave(cache.scope.keys, record.node, jobs, why="its node is no longer selected")
             if record.carries or any(not job.finished for job in jobs)
             else None
         )
@@ -127,7 +127,7 @@ def _with_news(scope: Scope, record: NodeRecord, plan: NodePlan, snapshot: Snaps
     views = follow_reboots(scope.settings, node, before, views)
     # A reboot that is not confirmed counts as unfinished, so its Job is deleted and not recorded (SAF-5, ROL-1).
     rebooting = (view for view in views.interrupts if view.reboot and not view.job.finished and not view.terminating)
-    deletes = (*plan.job_deletes, *(JobDelete(view.job, "its node left the selection") for view in rebooting))
+    deletes = (*plan.job_deletes, *(JobDelete(view.job, "its node is no longer selected") for view in rebooting))
     recorded = evidence_recorded(before, (view for view in views.own if view.job.finished))
     patch = plan.patch
     if recorded.entries != before:

@@ -224,7 +224,7 @@ def _timed_out(
         message, answer = cause.message, answers.get(cause.key)
         if cause.reason in (PDB, FAILED):
             when = f"at {rfc3339(answer.at)}" if answer is not None and answer.at <= ends else f"by {rfc3339(ends)}"
-            message = f"last refused {when}: {message}"
+            message = f"last rejected {when}: {message}"
         found[cause.key] = msgspec.structs.replace(cause, reason=TIMED_OUT, message=message)
     return (found | {each.key: each for each in shown if each.reason == TIMED_OUT and each.key in found}).values()
 

@@ -136,8 +136,8 @@ def _other_jobs(scope: Scope, facts: NodeFacts, jobs: Iterable[Job], snapshot: S
         if facts.group is not None and runs and not _interrupts(job):
             return _stage_runs(job)
         if scope.spec.serial and whose == scope.name:
-            text = f"another package of the NodeWright is at work on the node: Job {job.metadata.name} is about to fail"
-            return Reason(Code.JOB_TERMINATING, text, "it ends")
+            text = f"waiting for Job {job.metadata.name} of another package, which is failing on the node"
+            return Reason(Code.JOB_TERMINATING, text, "that Job ends")
     return None
 
 
@@ -147,8 +147,8 @@ def _left_running(facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> 
     for cr in snapshot.crs:
         for pod in snapshot.objects.pods_on(cr.name, facts.label):
             if owner_uid(pod.metadata) not in there and not _has_ended(pod):
-                text = f"the interrupt waits for pod {pod.metadata.name} of NodeWright {cr.name}, whose Job was deleted"
-                return Reason(Code.MERGED_INTERRUPT, text, "it ends")
+                text = f"the interrupt is waiting for pod {pod.metadata.name} of NodeWright {cr.name}"
+                return Reason(Code.MERGED_INTERRUPT, f"{text}, whose Job was deleted", "that pod ends")
     return None
 
 
@@ -177,14 +177,14 @@ def _interrupts(job: Job) -> bool:
 
 def _interrupt_runs(job: Job) -> Reason:
     whose = job.metadata.labels.get(keys.LABEL_NAME, "")
-    text = f"interrupt Job {job.metadata.name} of NodeWright {whose} runs on the node"
-    return Reason(Code.INTERRUPT_RUNNING, text, "it ends")
+    text = f"interrupt Job {job.metadata.name} of NodeWright {whose} is running on the node"
+    return Reason(Code.INTERRUPT_RUNNING, text, "that Job ends")
 
 
 def _stage_runs(job: Job) -> Reason:
     whose = job.metadata.labels.get(keys.LABEL_NAME, "")
-    text = f"the interrupt waits for stage Job {job.metadata.name} of NodeWright {whose}, which runs on the node"
-    return Reason(Code.MERGED_INTERRUPT, text, "it ends")
+    text = f"the interrupt is waiting for stage Job {job.metadata.name} of NodeWright {whose} to finish"
+    return Reason(Code.MERGED_INTERRUPT, text, "that Job ends")
 
 
 def _runs(job: Job) -> bool:

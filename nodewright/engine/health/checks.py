@@ -84,7 +84,7 @@ def _allocatable(resource: str, facts: NodeFacts, state: NodeHealth) -> Result:
         return PASSES if _amount(now) > 0 else _fails(f"allocatable {resource} is {now}, and must be more than 0")
     if _amount(now) >= _amount(before):
         return PASSES
-    return _fails(f"allocatable {resource} was {before} before the change and is {now} now")
+    return _fails(f"allocatable {resource} was {before} before the change and is now {now}")
 
 
 def _pods(check: PodCheck, node: str, state: NodeHealth, snapshot: Snapshot) -> Result:
@@ -119,7 +119,7 @@ def _hook(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot)
     if call is None or reply is None:
         last = state.failure  # all that a new leader or the plugin knows
         is_known = last is not None and last.check == check.name
-        return Result(Verdict.PENDING, last.message if last and is_known else f"hook {check.hook} has not replied")
+        return Result(Verdict.PENDING, last.message if last and is_known else f"hook {check.hook} has not responded")
     if reply.verdict is hooks.Verdict.ALLOWED:
         return PASSES
     return Result(

@@ -162,7 +162,7 @@ def _taint_hint(context: Context, node: NodeFacts, result: Result) -> str:
     taint = Taint(settings.taint_key, settings.taint_effect, settings.taint_value)
     if result.check == "Ready" or taint not in node.node.spec.taints:
         return ""
-    return f"; whatever this check depends on must tolerate the runtime-required taint {taint.key}"
+    return f"; the pods that this check depends on must tolerate the runtime-required taint {taint.key}"
 
 
 def _stamp(now: float) -> str:

@@ -150,9 +150,9 @@ class Scope:
 
 def _mismatch(toleration: Toleration, taint: Taint) -> str:
     if toleration.effect and toleration.effect != taint.effect:
-        return f"for effect {toleration.effect}"
+        return f"its effect is {toleration.effect}"
     if toleration.operator in ("", EQUAL):
-        return f"for value {toleration.value!r}; give the taint's value, or use operator Exists"
+        return f"its value is {toleration.value!r}; use the taint's value or operator Exists"
     return f"its operator is {toleration.operator!r}"
 
 

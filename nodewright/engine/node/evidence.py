@@ -241,14 +241,14 @@ def last_failure(pods: Sequence[Pod]) -> str:
     if last.status.reason == "DeadlineExceeded":
         cause = waiting(last)
         if cause is None:
-            return "longer than its stageTimeout"
+            return "exceeded its stageTimeout"
         what = f"could not pull {cause.image}: {cause.text}" if cause.image_pull else f"could not start: {cause.text}"
-        return f"{what}, until its stageTimeout"
+        return f"{what} (stageTimeout exceeded)"
     for status in last.status.init_container_statuses:
         end = status.state.terminated
         if end is not None and end.exit_code != 0:
             why = f", {end.reason}" if end.reason not in ("", "Error") else ""
-            return f"exit code {end.exit_code}{why} of {status.name}"
+            return f"exit code {end.exit_code}{why} in container {status.name}"
     return ""
 
 

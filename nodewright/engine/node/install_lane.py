@@ -49,7 +49,9 @@ def package_facts(
             return _parked(name, entry, held)
         if following is None and _lacks_config(entry, package):
             reason = Reason(
-                Code.CONFIG_HELD, f"package {name} has yet to run its changed configMap", "the node is free"
+                Code.CONFIG_HELD,
+                f"package {name} has not applied its changed configMap yet",
+                "the node can start new work",
             )
             return PackageFacts(name, Progress.HELD, entry, Stage.CONFIG, reason=reason, begun=True)
         if following is None:
@@ -82,7 +84,7 @@ def package_facts(
             gone = unmet.partition(":")[0] in scope.uninstalls
             code = Code.DEPENDENCY_UNINSTALLED if gone else Code.DEPENDENCY
             what = f"{unmet}, which is uninstalled" if gone else unmet
-            reason = Reason(code, f"package {name} waits for {what}", f"{unmet} completes on the node")
+            reason = Reason(code, f"package {name} is waiting for {what}", f"{unmet} completes on the node")
             return PackageFacts(name, Progress.HELD, entry, stage, reason=reason, begun=begun)
     run = entry.run if entry.at(stage, State.IN_PROGRESS) else ""
     return PackageFacts(name, Progress.DUE, entry, stage, run=run, begun=begun, job_name=job_name)
@@ -116,13 +118,13 @@ def with_interrupt(name: str, entry: Entry, view: JobView) -> PackageFacts:
     if entry.state is not State.SKIPPED:
         return with_job(name, entry, stage, view, begun=True)
     if view.evidence.verdict is Verdict.RUNNING and not view.terminating and view.matches:
-        reason = Reason(Code.MERGED_INTERRUPT, f"package {name} shares interrupt Job {view.name}", "it completes")
+        reason = Reason(Code.MERGED_INTERRUPT, f"package {name} shares interrupt Job {view.name}", "that Job completes")
         return PackageFacts(name, Progress.WAITING, entry, stage, reason=reason, begun=True, view=view)
     if view.evidence.verdict is Verdict.FAILED and not view.terminating and view.matches:
-        text = f"the interrupt that package {name} shares failed for good"
-        release = f"rerun the package that Job {view.name} is for, or delete that Job"
+        text = f"the shared interrupt of package {name} failed permanently"
+        release = f"you rerun the package that owns Job {view.name}, or delete that Job"
         if stage.is_uninstall:
-            release = f"delete Job {view.name}, and it runs again"
+            release = f"you delete Job {view.name} to retry the interrupt"
         reason = Reason(Code.STAGE_FAILED, text, release, stage=stage.value)
         return PackageFacts(name, Progress.FAILED, entry, stage, reason=reason, begun=True, view=view)
     reason = waits_for_old(f"the interrupt of package {name}")
@@ -178,24 +180,24 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
         return facts(Progress.WAITING, waits_for_old(f"{stage} of package {name}"))
     if view.reboot is Reboot.AWAITED:
         text = f"the reboot of package {name} has begun; waiting for the node to come back"
-        return facts(Progress.RUNNING, Reason(Code.AWAITING_REBOOT, text, "the node is Ready under a new boot ID"))
+        return facts(Progress.RUNNING, Reason(Code.AWAITING_REBOOT, text, "the node is Ready with a new boot ID"))
     if view.reboot is Reboot.TIMED_OUT:
         text = f"the node did not come back from the reboot of package {name} within the stage timeout"
-        release = f"the node is Ready under a new boot ID; if it is dead, {WAY_OUT}"
+        release = f"the node is Ready with a new boot ID; if it stays down, {WAY_OUT}"
         return facts(Progress.FAILED, Reason(Code.STAGE_FAILED, text, release, stage=stage.value))
     if failed_for_good(entry, view):
         how = last_failure(view.pods)
-        text = f"package {name} failed for good at {stage}{f': {how}' if how else ''}"
-        release = f"rerun the package, change it, or delete Job {view.name}"
+        text = f"package {name} failed permanently at {stage}{f': {how}' if how else ''}"
+        release = f"you rerun the package, change it, or delete Job {view.name}"
         if stage.is_uninstall:  # without its entry the package would count as uninstalled (INT-15a)
-            release = f"delete Job {view.name}, and it runs again; a rerun of the package gives the uninstall up"
+            release = f"you delete Job {view.name} to retry the uninstall; rerunning the package abandons it"
         return facts(Progress.FAILED, Reason(Code.STAGE_FAILED, text, release, stage=stage.value))
     if view.evidence.verdict is Verdict.RUNNING:
-        return facts(Progress.RUNNING, Reason(Code.RUNNING, f"package {name} runs {stage}{_again(view)}"))
+        return facts(Progress.RUNNING, Reason(Code.RUNNING, f"package {name} is running {stage}{_again(view)}"))
     if view.evidence.verdict is Verdict.UNPROVEN:
-        text = f"{stage} of package {name} ended without a failure of its own"
+        text = f"{stage} of package {name} failed, with no sign that the package caused it"
         return facts(
-            Progress.WAITING, Reason(Code.RETRY_BACKOFF, text, "it runs again after a back-off"), retry_at(view)
+            Progress.WAITING, Reason(Code.RETRY_BACKOFF, text, "the stage is retried after a backoff"), retry_at(view)
         )
     return facts(Progress.WAITING, None)
 

@@ -37,22 +37,23 @@ def form_groups(
     """Return the packages updated for the interrupt, and the group whose interrupt is due, or None."""
     running = next((v for v in jobs.interrupts if not v.job.finished), None)
     if running is not None:
-        reason = Reason(Code.INTERRUPT_RUNNING, f"interrupt Job {running.name} runs on the node", "it ends")
+        reason = Reason(Code.INTERRUPT_RUNNING, f"interrupt Job {running.name} is running on the node", "that Job ends")
         return _held(packages, reason, running), None
     abandoned = jobs.abandoned_interrupt()
     if abandoned is not None:
-        text = f"interrupt pod {abandoned}, whose Job was deleted, still runs on the node"
-        return _held(packages, Reason(Code.INTERRUPT_RUNNING, text, "it ends")), None
+        text = f"interrupt pod {abandoned}, whose Job was deleted, is still running on the node"
+        return _held(packages, Reason(Code.INTERRUPT_RUNNING, text, "that pod ends")), None
     for stage in (Stage.UNINSTALL_INTERRUPT, Stage.INTERRUPT):
         parked = [p for p in packages if p.progress is Progress.PARKED and p.stage is stage]
         if not parked:
             continue
         late = sorted(p.name for p in packages if _is_awaited(scope, p, stage))
         if late:
+            ready = ", ".join(sorted(p.name for p in parked))
             reason = Reason(
                 Code.MERGED_INTERRUPT,
-                f"the interrupt of {', '.join(sorted(p.name for p in parked))} waits for {', '.join(late)}, which shares it",
-                "they complete their config stage, or fail for good",
+                f"the shared interrupt of {ready} is waiting for {', '.join(late)}",
+                "every package that shares the interrupt is ready for it or has failed permanently",
             )
             return _with_reason(packages, parked, reason), None
         packages, group = _due(scope, packages, parked, stage, jobs, node)
@@ -113,7 +114,9 @@ def _due(
         else:
             text = f"the interrupt of {package.name} is merged with that of {winner}"
             shared.append(
-                msgspec.structs.replace(package, reason=reason or Reason(Code.MERGED_INTERRUPT, text, "it starts"))
+                msgspec.structs.replace(
+                    package, reason=reason or Reason(Code.MERGED_INTERRUPT, text, "the interrupt starts")
+                )
             )
     return tuple(shared), group
 
@@ -132,8 +135,8 @@ def _keeper(name: str, packages: tuple[PackageFacts, ...], jobs: NodeJobs, winne
     Job.
     """
     if any(p.progress is Progress.FAILED and p.view is not None and p.view.name == name for p in packages):
-        text = f"Job {name} of an interrupt that failed has the name that the {stage} of {winner} needs"
-        return Reason(Code.JOB_TERMINATING, text, "delete that Job, or wait until it is gone")
+        text = f"the {stage} of {winner} cannot start while Job {name} of a failed interrupt still exists"
+        return Reason(Code.JOB_TERMINATING, text, "you delete that Job, or it expires")
     return name_taken(name, stage) if name in jobs.taken else None
 
 

@@ -34,7 +34,7 @@ def obstacles(spec: NodeWrightSpec, faults: tuple[Fault, ...]) -> Obstacles:
     held: dict[str, Reason] = {}
     cycles = tuple(find_cycles(spec.packages)) if faults else ()
     for name, message in _invalid_packages(spec, faults, cycles):
-        held.setdefault(name, Reason(Code.INVALID_SPEC, message, "correct the field"))
+        held.setdefault(name, Reason(Code.INVALID_SPEC, message, "you fix the field"))
     return Obstacles(tuple(str(fault) for fault in faults), held, cycles)
 
 

@@ -47,15 +47,15 @@ def waits_for_old(what: str, *, pod: str = "") -> Reason:
     """Return the reason to wait for an old Job of the stage or package (JOB-8), or a `pod` without one (JOB-9a)."""
     if pod:
         return Reason(
-            Code.JOB_TERMINATING, f"waits for pod {pod} of {what}, whose Job was deleted, to end", "the pod ends"
+            Code.JOB_TERMINATING, f"waiting for pod {pod} of {what} to end; its Job was deleted", "the pod ends"
         )
-    return Reason(Code.JOB_TERMINATING, f"waits for the old Job of {what} to go", "the Job's pods are gone")
+    return Reason(Code.JOB_TERMINATING, f"waiting for the old Job of {what} to be deleted", "the Job's pods are gone")
 
 
 def name_taken(job: str, stage: Stage) -> Reason:
     """Return the reason when a foreign Job has the name that the stage needs."""
-    text = f"Job {job} belongs to somebody else"
-    return Reason(Code.JOB_NAME_TAKEN, text, "delete that Job, or wait until it is gone", stage=stage.value)
+    text = f"Job {job} already exists and has another owner"
+    return Reason(Code.JOB_NAME_TAKEN, text, "you delete that Job, or its owner does", stage=stage.value)
 
 
 def retry_at(view: JobView) -> float | None:

@@ -52,7 +52,7 @@ def find_stage_warnings(
             own = [pod for pod in view.pods if pod.status.phase in ("", "Pending", "Running")]
             found += _of_pods(node, view, own) if own else _without_pods(node, view)
         elif (due := fails_until(view)) is not None:
-            text = f"Job {view.name} on {node.name} has failed and does not end: its pods still do, as under a kubelet that is down"
+            text = f"Job {view.name} on {node.name} failed, but its pods have not ended; the kubelet may be down"
             found.append(
                 StageWarning(
                     Code.JOB_NOT_DELETED, view.job.metadata.uid, node.name, text, due, action=view.claim.stage.value
@@ -73,16 +73,14 @@ def not_deleted(job: Job, node: str) -> StageWarning:
     """A Job that is being deleted: a warning if it takes longer than a minute (JOB-15a)."""
     meta = job.metadata
     due = seconds(meta.deletion_timestamp) + DELETION_GRACE_SECONDS
-    text = f"old Job {meta.name} on {node} does not go away: its pods still end, or hold a finalizer"
+    text = f"old Job {meta.name} on {node} is stuck terminating: its pods have not ended, or have a finalizer"
     return StageWarning(Code.JOB_NOT_DELETED, meta.uid, node, text, due, action=_stage(meta))
 
 
 def _not_ended(pod: Pod, node: str) -> StageWarning:
     meta = pod.metadata
     due = seconds(meta.deletion_timestamp or meta.creation_timestamp) + DELETION_GRACE_SECONDS
-    text = (
-        f"pod {meta.name} on {node}, whose Job was deleted, has not ended; no other pod of its package starts beside it"
-    )
+    text = f"pod {meta.name} on {node} has not ended since its Job was deleted; its package is waiting for it"
     return StageWarning(Code.JOB_NOT_DELETED, meta.uid, node, text, due, action=_stage(meta))
 
 
@@ -96,7 +94,7 @@ def _without_pods(node: Node, view: JobView) -> list[StageWarning]:
     began = _awaits_pod_since(view)
     if view.job.status.active or began is None:
         return []
-    cause = "a quota, pod security or an admission webhook may refuse it (kubectl describe job shows which)"
+    cause = "a quota, pod security or an admission webhook may be rejecting it (kubectl describe job shows which)"
     text = f"Job {view.name} has no pod for {node.name}: {cause}"
     return [
         StageWarning(
@@ -146,7 +144,7 @@ def _of_pods(node: Node, view: JobView, pods: list[Pod]) -> list[StageWarning]:
             key = f"{view.claim.package}|{cause.image}"
             found.append(StageWarning(Code.IMAGE_PULL, key, node.name, text, 0.0, action=view.claim.stage.value))
         elif cause is not None:
-            text = f"pod {pod.metadata.name} on {node.name} waits: {cause.text}"
+            text = f"pod {pod.metadata.name} on {node.name} is waiting: {cause.text}"
             found.append(
                 StageWarning(Code.POD_WAITING, pod.metadata.uid, node.name, text, 0.0, action=view.claim.stage.value)
             )
@@ -156,7 +154,8 @@ def _of_pods(node: Node, view: JobView, pods: list[Pod]) -> list[StageWarning]:
             found.append(StageWarning(Code.NEVER_ACKNOWLEDGED, pod.metadata.uid, node.name, text, due, silent=True))
         elif pod.status.phase == "Pending" and _prepares(pod):
             due = seconds(pod.status.start_time) + POD_GRACE_SECONDS
-            text = f"pod {pod.metadata.name} on {node.name} does not start its containers: a ConfigMap, Secret or volume may be missing"
+            hint = "a ConfigMap, Secret or volume may be missing"
+            text = f"pod {pod.metadata.name} on {node.name} has not started its containers: {hint}"
             found.append(
                 StageWarning(Code.POD_WAITING, pod.metadata.uid, node.name, text, due, action=view.claim.stage.value)
             )

@@ -150,12 +150,17 @@ def _not_yet(scope: Scope, name: str, entries: NodeState, present: list[Entry], 
     entry = most_recent(scope, present)
     first = waiting_dependents(scope, name, entries)
     if first:
-        text = f"the uninstall of package {name} waits for that of {', '.join(first)}"
+        text = f"the uninstall of package {name} is waiting for the uninstall of {', '.join(first)}"
         progress = Progress.WAITING if name in jobs.working else Progress.HELD
         return PackageFacts(
-            name, progress, entry, entry.stage, reason=Reason(Code.DEPENDENCY, text, "it ends"), begun=True
+            name,
+            progress,
+            entry,
+            entry.stage,
+            reason=Reason(Code.DEPENDENCY, text, "its dependents are uninstalled"),
+            begun=True,
         )
-    text = f"the uninstall of package {name} waits until its {entry.stage} stage has ended"
+    text = f"the uninstall of package {name} is waiting for its {entry.stage} stage to end"
     return PackageFacts(
-        name, Progress.RUNNING, entry, entry.stage, reason=Reason(Code.RUNNING, text, "it ends"), begun=True
+        name, Progress.RUNNING, entry, entry.stage, reason=Reason(Code.RUNNING, text, "that stage ends"), begun=True
     )

@@ -19,7 +19,7 @@ from nodewright.model.snapshot import PlanSettings
 
 PATIENCE_SECONDS: Final = 600.0
 _WITHOUT_TIMEOUT: Final = 3600.0
-WAY_OUT: Final = f"bring it back, label it {keys.IGNORE_LABEL}=true, or delete it"
+WAY_OUT: Final = f"recover the node, label it {keys.IGNORE_LABEL}=true, or delete it"
 
 
 def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarning, ...]:
@@ -33,7 +33,7 @@ def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarnin
 
 def does_not_end(node: Node, pod: str, since: float) -> StageWarning:
     """The warning for a pod that a drain waits for, due ten minutes after it was to be gone."""
-    text = f"pod {pod} on {node.name}, which its drain waits for, does not end: {_of_node(node)}"
+    text = f"pod {pod} on {node.name} is stuck terminating and blocks the drain: {_of_node(node)}"
     return StageWarning(Code.UNRESPONSIVE, "", node.name, text, since + PATIENCE_SECONDS)
 
 
@@ -73,14 +73,14 @@ def _sign(node: Node, view: JobView) -> tuple[float, str, str] | None:
     if is_refusal(pod) and not over:
         since = seconds(view.job.metadata.creation_timestamp) - _spent(view.claim.unproven)
         said = f"{pod.status.reason} {pod.status.message}".strip() or "no reason given"
-        return since, f"the kubelet of {node.name} refuses pods: {said}", stage
+        return since, f"the kubelet of {node.name} rejects pods: {said}", stage
     if view.job.finished or pod.status.phase not in ("", "Pending", "Running"):
         return None
     name = pod.metadata.name
     if pod.metadata.deletion_timestamp is not None:
         return (
             seconds(pod.metadata.deletion_timestamp),
-            f"pod {name} on {node.name} does not end: {_of_node(node)}",
+            f"pod {name} on {node.name} is stuck terminating: {_of_node(node)}",
             stage,
         )
     if pod.status.start_time is None:
@@ -100,5 +100,5 @@ def _of_node(node: Node) -> str:
     if ready is None:
         return "the node has no Ready condition"
     if ready.status == "True":
-        return "the node says that it is ready"
-    return f"{ready.reason} {ready.message}".strip() or "the node is not ready"
+        return "the node reports Ready"
+    return f"{ready.reason} {ready.message}".strip() or "the node is not Ready"

@@ -21,7 +21,7 @@ from nodewright.workloads.jobs import image_of
 from nodewright.workloads.pull_jobs import Images, pull_job_name
 
 IN_LINE: Final = Reason(
-    Code.BATCH_FULL, "waiting for its turn; images are pulled when it is next in line", "the nodes before it finish"
+    Code.BATCH_FULL, "waiting for its turn; images are pulled when it is next in line", "the nodes ahead of it finish"
 )
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 START_SECONDS: Final = 120.0

@@ -146,7 +146,9 @@ def _can_stop(compartment: Compartment) -> bool:
 
 _DONE = Decision(Role.DONE)
 _ACTIVE = Decision(Role.ACTIVE)
-_LATER = Decision(Role.DEFERRED, None, Reason(Code.EVALUATION, "the picks of this pass are being written", NEXT_PASS))
+_LATER = Decision(
+    Role.DEFERRED, None, Reason(Code.EVALUATION, "waiting for the newly selected nodes to be updated", NEXT_PASS)
+)
 _NO_NUMBER = 0
 _RECORDING = Reason(Code.EVALUATION, "the outcome of the batch is being recorded", NEXT_PASS)
 
@@ -234,7 +236,7 @@ class Batch:
             return self._gate
         if self.state.should_stop:
             text = f"compartment {self._compartment.name} stopped after failed batches"
-            return Reason(Code.ROLLOUT_STOPPED, text, "reset its batch state")
+            return Reason(Code.ROLLOUT_STOPPED, text, "you reset its batch state")
         if self._common.rolls(self._compartment):
             return self._full()
         if self.slots or not self._size:
@@ -400,15 +402,15 @@ class Batch:
 
     def _too_full(self) -> Reason:
         if not self._size:
-            return Reason(Code.BUDGET_ZERO, "the budget admits no node", "raise interruptionBudget")
+            return Reason(Code.BUDGET_ZERO, "the budget allows 0 nodes at a time", "you raise interruptionBudget")
         name = self._compartment.name
         where = "" if name == DEFAULT_COMPARTMENT else f" in compartment {name}"
         if self._common.rolls(self._compartment):
-            text = f"waiting for a free place in the budget of {self._size}{where}"
+            text = f"waiting for a free slot in the budget of {self._size}{where}"
             return Reason(Code.BATCH_FULL, text, "a node in progress finishes")
         # The text omits the batch's nodes, or each finished one would replan all waiting nodes. `explain` names them.
-        text = f"waits for the batch under way{where} (size {self._size})"
-        return Reason(Code.BATCH_FULL, text, "its members reach an outcome")
+        text = f"waiting for the current batch{where} to finish (size {self._size})"
+        return Reason(Code.BATCH_FULL, text, "every node in the batch has finished")
 
 
 def _size(

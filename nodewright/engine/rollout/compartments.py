@@ -61,12 +61,12 @@ def policy_of(
     policy = policies.get(name)
     if policy is None:
         text = f"the DeploymentPolicy {name} does not exist"
-        release = f"create {name}, or name another one in spec.deploymentPolicy"
+        release = f"you create {name}, or set spec.deploymentPolicy to another policy"
         return None, Reason(Code.POLICY_MISSING, text, release, command="kubectl get deploymentpolicies")
     if policy.spec is None or policy.faults:
         text = f"the DeploymentPolicy {name} is not valid: {'; '.join(map(str, policy.faults))}"
         return policy.spec, Reason(
-            Code.INVALID_SPEC, text, f"correct {name}", command=f"kubectl edit deploymentpolicy {name}"
+            Code.INVALID_SPEC, text, f"you fix {name}", command=f"kubectl edit deploymentpolicy {name}"
         )
     return policy.spec, None
 

@@ -16,7 +16,9 @@ from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.decisions import Decided
 from nodewright.model.reason import Code, Reason
 
-_LEAVES: Final = Reason(Code.EVALUATION, "the node leaves its batch and needs a new admission", "its Jobs have ended")
+_LEAVES: Final = Reason(
+    Code.EVALUATION, "the node is leaving its batch and must be selected again", "its Jobs have ended"
+)
 
 
 def with_returns(

@@ -37,6 +37,6 @@ def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts])
         Code.BUDGET_USED_UP,
         f"the budget of {ceiling}{where} is used up by {'nodes that are' if len(names) > 1 else 'a node that is'} "
         f"out of service ({named})",
-        f"such a node completes (after a rerun or a fixed version), is labelled {keys.IGNORE_LABEL}=true, "
-        "leaves the selection, or is deleted",
+        f"an out-of-service node completes (after a rerun or a fixed version), is labelled {keys.IGNORE_LABEL}=true, "
+        "is no longer selected, or is deleted",
     )

@@ -215,6 +215,6 @@ def _reason(predecessor: CR, node: str = "") -> Reason:
     name, state = predecessor.name, " (paused)" if is_paused(predecessor) else ""
     release = f"{name} completes {where}, or is disabled"
     if is_deleting(predecessor):
-        state, release = " (being deleted)", f"its deletion ends {where}"
+        state, release = " (being deleted)", f"its deletion finishes {where}"
     command = f"kubectl nodewright explain {name} {node}".rstrip()
-    return Reason(Code.PREDECESSOR, f"waits for NodeWright {name}{state} {where}", release, command=command)
+    return Reason(Code.PREDECESSOR, f"waiting for NodeWright {name}{state} {where}", release, command=command)

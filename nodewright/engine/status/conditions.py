@@ -14,9 +14,10 @@ NAMES_SHOWN = 10
 LONGEST_MESSAGE = 8 * 1024
 """The limit of a message in bytes. The API server allows 32 KiB, but the rest of the status needs room too (CON-6)."""
 OURS = frozenset({
-    "Ready", "ApplyPackage", "PackageSkipped", "TaintNotTolerable", "NodesIgnored", "DeploymentPolicyNotFound", "Blocked", "DrainBlocked",
-    "DeletionBlocked", "NodeStateMalformed", "ImagePullFailed", "StatusTruncated", "Stalled", "RolloutStopped", "Unsupported",
-    "NodesUnresponsive", "LegacyHold", "UninstallInProgress", "UninstallFailed", "Waiting",
+    "Ready", "ApplyPackage", "PackageSkipped", "TaintNotTolerable", "NodesIgnored", "DeploymentPolicyNotFound",
+    "Blocked", "DrainBlocked", "DeletionBlocked", "NodeStateMalformed", "ImagePullFailed", "StatusTruncated", "Stalled",
+    "RolloutStopped", "Unsupported", "NodesUnresponsive", "LegacyHold", "UninstallInProgress", "UninstallFailed",
+    "Waiting",
 })  # fmt: skip
 """The condition types that the operator owns (ROL-23). Conditions of other types are left unchanged."""
 

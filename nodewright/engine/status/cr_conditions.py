@@ -27,7 +27,7 @@ from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.reason import Code
 
 _UNINSTALLS = frozenset(stage.value for stage in Stage if stage.is_uninstall)
-_SKIPPED: Final = "to be uninstalled, and on no node: "
+_SKIPPED: Final = "marked for uninstall, but not installed on any node: "
 _READY_REASON = {
     Status.COMPLETE: "NodesConverged",
     Status.IN_PROGRESS: "Progressing",
@@ -60,7 +60,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     yield Wanted("Ready", ready_message(result), _READY_REASON[result.cr_status], status=complete)
     running = _running(result)
     if running:
-        yield Wanted("ApplyPackage", f"stages run of {', '.join(running)}")
+        yield Wanted("ApplyPackage", f"running stages of {', '.join(running)}")
     ignored = [name for name, item in result.facts.items() if item.ignored]
     if ignored:
         yield Wanted("NodesIgnored", f"label nodewright.nvidia.com/ignore is set on {names_or_count(ignored, 'node')}")
@@ -84,7 +84,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     yield from uninstall_conditions(result)
     skipped = _skipped(result)
     if skipped:
-        text = f"{_SKIPPED}{', '.join(skipped)}; uninstall.apply: false installs it"
+        text = f"{_SKIPPED}{', '.join(skipped)}; to install, set uninstall.apply to false"
         yield Wanted("PackageSkipped", text)
     stopped = [c for c in result.compartments if c.state.should_stop]
     if stopped:
@@ -124,7 +124,8 @@ def _skipped(result: PassResult) -> list[str]:
 
 
 def _told_skipped(message: str) -> frozenset[str]:
-    return frozenset(message.removeprefix(_SKIPPED).partition(";")[0].split(", "))
+    """Return the packages that a published message names. The text before the colon differs between releases."""
+    return frozenset(message.partition(": ")[2].partition(";")[0].split(", "))
 
 
 def _was_there(result: PassResult, name: str) -> bool:
@@ -190,7 +191,7 @@ def _running(result: PassResult) -> list[str]:
 def _tainted(result: PassResult, names: list[str]) -> str:
     shown = first_names(names, "node")
     taints = sorted({result.scope.describe(t) for name in names for t in result.facts[name].untolerated})
-    return f"{shown} with taints that package pods do not tolerate: {', '.join(taints[:NAMES_SHOWN])}"
+    return f"package pods do not tolerate the taints of {shown}: {', '.join(taints[:NAMES_SHOWN])}"
 
 
 def _stays_stopped(result: PassResult) -> bool:
@@ -226,14 +227,14 @@ def _stalled(result: PassResult, *, malformed: list[str], stopped: str) -> Wante
         return Wanted("Stalled", "; ".join(result.scope.obstacles.invalid), "InvalidSpec")
     obstacle = result.policy_obstacle
     if obstacle is not None:
-        text = f"{obstacle.text}; {obstacle.release}"
+        text = f"{obstacle.text}; unblocks when {obstacle.release}"
         if obstacle.code is Code.POLICY_MISSING:
             return Wanted("Stalled", text, "DeploymentPolicyNotFound")
         return Wanted("Stalled", text, "InvalidSpec")
     if held := stalled_by_hold(result):
         return held
     if stopped:
-        return Wanted("Stalled", f"{stopped}; reset its batch state to go on", "RolloutStopped")
+        return Wanted("Stalled", f"{stopped}; reset its batch state to continue", "RolloutStopped")
     if result.mode is not Mode.RUN:
         return None
     if used_up := _budget_used_up(result):
@@ -271,7 +272,7 @@ def _budget_used_up(result: PassResult) -> str:
         return ""
     reasons = {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
     budgets = "; ".join(sorted(reason.text for reason in reasons)[:NAMES_SHOWN])
-    return f"{_failed(result, failed)}; {budgets}; a place is free again when {reasons.pop().release}"
+    return f"{_failed(result, failed)}; {budgets}; unblocks when {reasons.pop().release}"
 
 
 def _without_configmaps(result: PassResult) -> Wanted | None:
@@ -284,7 +285,7 @@ def _without_configmaps(result: PassResult) -> Wanted | None:
 
 
 def _ways_out(result: PassResult, code: Code) -> str:
-    found = {f"{r.text}; {r.release}" for r in (*result.held.values(), *result.foreign) if r.code is code}
+    found = {f"{r.text}; unblocks when {r.release}" for r in (*result.held.values(), *result.foreign) if r.code is code}
     return "; ".join(sorted(found)[:NAMES_SHOWN])
 
 
@@ -314,20 +315,18 @@ def _failed(result: PassResult, names: list[str]) -> str:
     if unhealthy:
         first = min(unhealthy)
         texts.append(
-            f"{first_names(list(unhealthy), 'node')} failed the health checks ({first}: {unhealthy[first].failure_text}); "
-            "apply a fix, or use kubectl nodewright health retry or accept"
+            f"{first_names(list(unhealthy), 'node')} failed the health checks "
+            f"({first}: {unhealthy[first].failure_text}); apply a fix, or use kubectl nodewright health retry or accept"
         )
     if stages:
-        where = f"{_whose(stages)} failed for good on {first_names(list(stages), 'node')}"
+        where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
         texts.append(f"stages{where}; rerun the package, change it, or delete the failed Jobs")
     if uninstalls:
-        where = f"{_whose(uninstalls)} failed for good on {first_names(list(uninstalls), 'node')}"
+        where = f"{_whose(uninstalls)} failed permanently on {first_names(list(uninstalls), 'node')}"
         texts.append(f"uninstalls{where}; delete the failed Jobs")
     if late:
         where = first_names(late, "node")
-        texts.append(
-            f"drainConfig.timeout was over before its pods had left {where}; remove the pods, or reset the node"
-        )
+        texts.append(f"the drain exceeded drainConfig.timeout on {where}; remove the pods, or reset the node")
     return "; ".join(texts)
 
 
@@ -358,4 +357,4 @@ def _halted(result: PassResult) -> Wanted | None:
         return None
     texts = "; ".join(sorted({reason.text for reason in refused.values()})[:NAMES_SHOWN])
     ways_out = "; ".join(sorted({reason.release for reason in refused.values()}))
-    return Wanted("Stalled", f"{nodes}: {texts}; {ways_out}", "WritesRefused")
+    return Wanted("Stalled", f"{nodes}: {texts}; unblocks when {ways_out}", "WritesRefused")

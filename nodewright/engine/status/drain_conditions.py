@@ -57,7 +57,7 @@ def _held(protected: Mapping[str, tuple[WorkloadPod, ...]]) -> str:
     pods = sorted(f"{pod.key} on {node}" for node, found in protected.items() for pod in found)
     shown = "; ".join(pods[:_PODS_SHOWN])
     more = f"; and {len(pods) - _PODS_SHOWN} more" if len(pods) > _PODS_SHOWN else ""
-    return f"{counted(len(protected), 'node')} held by pods that must not be interrupted ({_nodes(list(protected))}): {shown}{more}"
+    return f"{counted(len(protected), 'node')} held by protected pods ({_nodes(list(protected))}): {shown}{more}"
 
 
 def _drain_blocked(blocked: Mapping[str, tuple[BlockingPod, ...]], total: int) -> Wanted:

@@ -82,7 +82,7 @@ def build_status(result: PassResult, whole: Whole | None = None) -> dict[str, An
 def least_status(result: PassResult) -> dict[str, Any]:
     """Return the status without the per-node maps, for an API server that still rejects it as too large (LIF-4b)."""
     fields = _fields(result) | {name: {} for name in ("nodeStatus", "nodeState", "nodePriority", "nodeOrder")}
-    why = Wanted("StatusTruncated", "the API server refused the whole status; the maps of nodes are left out")
+    why = Wanted("StatusTruncated", "the API server rejected the full status, so the per-node maps are left out")
     wanted = [*wanted_conditions(result), why]
     return fields | {"conditions": _conditions(result, wanted, foreign=False)}
 
@@ -95,11 +95,11 @@ def _within(
     truncated = _truncate(fields, complete)
     if _size(fields) > MAX_BYTES:
         fields["conditions"] = _conditions(result, wanted, foreign=False)
-        truncated.append("conditions of others")
+        truncated.append("conditions of other controllers")
     said = f"left out to stay below {MAX_BYTES // 1024} KiB: {', '.join(truncated)}" if truncated else ""
     why = "; ".join(text for text in (said, unbuilt) if text)
     if why:
-        foreign = "conditions of others" not in truncated
+        foreign = "conditions of other controllers" not in truncated
         fields["conditions"] = _conditions(result, [*wanted, Wanted("StatusTruncated", why)], foreign=foreign)
     return fields
 

@@ -83,12 +83,12 @@ def _held_nodes(result: PassResult) -> dict[Key, Event]:
     """One Warning on the CR while protected pods hold a node, and one on each node that they hold (INT-4)."""
     active: dict[Key, Event] = {}
     if result.protected:
-        note = f"protected pods hold the drain of {first_names(list(result.protected), 'node')}"
+        note = f"protected pods block the drain of {first_names(list(result.protected), 'node')}"
         active[(HELD, "", "")] = Event(EventType.WARNING, HELD, "Drain", note)
     for name, pods in held_nodes(result.drains).items():
         behind = [p.name for p in result.facts[name].startable if behind_drain(result.scope, p)]
         named = ", ".join(pod.key for pod in pods[:10])
-        note = f"package {', '.join(behind)} of NodeWright {result.cr.name} waits on {name} for pods {named}"
+        note = f"package {', '.join(behind)} of NodeWright {result.cr.name} is waiting on {name} for pods {named}"
         active[(HELD, name, "")] = Event(EventType.WARNING, HELD, "Drain", note, node=name)
     return active
 
@@ -105,7 +105,7 @@ def _late_drains(result: PassResult) -> dict[Key, Event]:
         tried = name in result.outcomes and result.outcomes[name].status in (Status.IN_PROGRESS, Status.ERRORING)
         if not tried or result.facts[name].last_status == Status.ERRORING.value:
             continue
-        note = f"drain of {name} for NodeWright {result.cr.name}: it took longer than drainConfig.timeout"
+        note = f"the drain of {name} for NodeWright {result.cr.name} took longer than drainConfig.timeout"
         active[(code, name, "Node")] = Event(EventType.WARNING, code, "Reconcile", note, node=name)
         active[(code, name, "")] = Event(EventType.WARNING, code, "Reconcile", note)
     return active
@@ -122,11 +122,11 @@ def _changes(result: PassResult) -> dict[Key, Event]:
     for name, change in result.changes.items():
         keys = change.named
         if not change.open:
-            note = f"the change of {keys} of package {name} waits: {change.waits}"
+            note = f"the change to {keys} of package {name} is held: {change.waits}"
             active[("ConfigUpdateHeld", name, keys)] = Event(EventType.NORMAL, "ConfigUpdateHeld", "Reconcile", note)
     for change in result.landed:
         keys = change.named
-        note = f"the change of {keys} of package {change.package} lands"
+        note = f"applied the change to {keys} of package {change.package}"
         active[("ConfigUpdateApplied", change.package, keys)] = Event(
             EventType.NORMAL, "ConfigUpdateApplied", "Reconcile", note
         )
@@ -145,7 +145,7 @@ def _removed_compartments(result: PassResult) -> dict[Key, Event]:
         state = status.get("batchState") if isinstance(status, Mapping) else None
         if not isinstance(state, Mapping) or not (state.get("completedNodes") or state.get("failedNodes")):
             continue
-        note = f"compartment {shorten(name)} was removed or renamed: its nodes go on in batches of the compartments they belong to now"
+        note = f"compartment {shorten(name)} was removed or renamed: its nodes continue in their new compartments"
         active[("CompartmentRemoved", name, "")] = Event(EventType.WARNING, "CompartmentRemoved", "Reconcile", note)
     return active
 
@@ -168,7 +168,7 @@ def _configmaps(result: PassResult) -> dict[Key, Event]:
 def _untainted(result: PassResult) -> dict[Key, Event]:
     """Return a Warning for each new node that is left out because it cannot be tainted (RTR-3)."""
     code = Code.AUTO_TAINT
-    note = "the taint for new nodes cannot be written, the node is left out until it can"
+    note = "cannot add the runtime-required taint to this new node, so it is skipped until a retry succeeds"
     return {
         (code.value, name, text): Event(EventType.WARNING, code.value, "Reconcile", f"{note}: {text}", node=name)
         for name, text in result.untainted.items()

@@ -248,7 +248,7 @@ def _waits_for(
     if ignored := [node for node in unfinished if facts[node].ignored]:
         text += (
             f"; the label {keys.IGNORE_LABEL} keeps it from completing on {_named(ignored)}: "
-            "remove the label, take the node out of the selection, or delete the node"
+            "remove the label, deselect the node, or delete the node"
         )
     return text
 

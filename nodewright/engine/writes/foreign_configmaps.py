@@ -53,12 +53,14 @@ def is_left(configmap: ConfigMap, cr: CR) -> bool:
 
 def left_reason(name: str) -> Reason:
     """Return the reason for waiting on a ConfigMap that an earlier CR left behind."""
-    text = f"waits for ConfigMap {name} of an earlier NodeWright of that name to go"
-    return Reason(Code.CONFIG_LEAVING, text, "it is deleted")
+    text = f"waiting for the deletion of ConfigMap {name}, left by an earlier NodeWright with the same name"
+    return Reason(Code.CONFIG_LEAVING, text, "the ConfigMap is deleted")
 
 
 def _reason(configmap: ConfigMap, cr: CR) -> Reason:
     name = configmap.metadata.name
     if is_left(configmap, cr):
         return left_reason(name)
-    return Reason(Code.CONFIG_TAKEN, f"ConfigMap {name} belongs to somebody else", "delete it")
+    return Reason(
+        Code.CONFIG_TAKEN, f"ConfigMap {name} already exists and has another owner", "you delete that ConfigMap"
+    )

@@ -57,7 +57,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     accept = f"kubectl nodewright health accept {name} {facts.name}"
     if state.phase is Phase.FAILED:
         release = (
-            f"a fixed version or configuration is applied, or the checks pass after a retry; to waive them: {accept}"
+            f"you apply a fixed version or configuration, or the checks pass on a retry; to waive them, run: {accept}"
         )
         retry = f"kubectl nodewright health retry {name} {facts.name}"
         return Reason(Code.HEALTH_FAILED, state.failure_text, release, seconds(state.since) or None, command=retry)
@@ -65,9 +65,9 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     code, phase = state.code, "soaking" if state.phase is Phase.SOAKING else "verifying health"
     if not state.since:
         text = f"{phase} is suspended while another NodeWright disrupts the node"
-        return Reason(code, text, "that work ends; the clocks then start again", command=command)
+        return Reason(code, text, "that disruption ends; the health timers then restart", command=command)
     if state.failure is not None and state.failure.unknown:
-        text, release = f"{phase}: {state.failure}", f"the hook replies, or: {accept}"
+        text, release = f"{phase}: {state.failure}", f"the hook responds, or you run: {accept}"
     elif state.failure is not None:
         soaks = state.phase is Phase.SOAKING
         end = _at(state.failing_since, health.stable_seconds) if soaks else _at(state.since, health.timeout_seconds)
@@ -76,7 +76,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         text, release = f"soaking until {_at(state.since, health.soak_seconds)}", "the checks still pass at that time"
     elif state.passing_since:
         text = f"{phase}: all checks pass"
-        release = f"they keep passing until {_at(state.passing_since, health.stable_seconds)}"
+        release = f"the checks keep passing until {_at(state.passing_since, health.stable_seconds)}"
     else:
         text, release = phase, "all checks pass"
     return Reason(code, text, release, seconds(state.since), command=command)

@@ -39,7 +39,7 @@ def job_deletes(
 ) -> tuple[JobDelete, ...]:
     """Return the Jobs to delete now (JOB-8, JOB-10, JOB-11, INT-11a), and add later deletion times to `wakes`."""
     deletes = [
-        JobDelete(job, "an earlier node or NodeWright of that name left it")
+        JobDelete(job, "it belongs to an earlier node or NodeWright with the same name")
         for job in facts.jobs.strays
         if job.metadata.deletion_timestamp is None
     ]
@@ -103,7 +103,7 @@ def after_reboot(scope: Scope, plan: NodePlan, facts: NodeFacts) -> NodePlan:
         boot_id = facts.node.status.node_info.boot_id
         deletes = (d for d in plan.job_deletes if d.job.metadata.annotations.get(keys.BOOT_ID, boot_id) == boot_id)
         return msgspec.structs.replace(plan, events=events, job_deletes=tuple(deletes))
-    gone = tuple(JobDelete(view.job, "its node booted") for view in facts.jobs.own if not view.terminating)
+    gone = tuple(JobDelete(view.job, "its node rebooted") for view in facts.jobs.own if not view.terminating)
     strays = tuple(delete for delete in plan.job_deletes if delete.job in facts.jobs.strays)
     return msgspec.structs.replace(
         plan, events=events, marks=(), suspends=(), verdicts=(), nudges=(), job_deletes=(*strays, *gone)

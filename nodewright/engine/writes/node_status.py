@@ -59,13 +59,13 @@ def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reaso
     if status is Status.COMPLETE:
         return None
     if facts.rebooted and facts.jobs.own:
-        text = "the node booted, and its old Jobs have yet to go"
+        text = "the node rebooted; waiting for its old Jobs to be deleted"
         return Reason(Code.JOB_TERMINATING, text, "their pods are gone")
     if status is Status.ERRORING and is_silent(facts.node):
         failure = next((p.reason for p in facts.packages if p.progress is Progress.FAILED and p.reason), None)
         text = f"{failure.text if failure else 'the node has failed'}, and its kubelet does not respond"
         stage, command = failure.stage if failure else "", f"kubectl describe node {facts.name}"
-        return Reason(Code.STAGE_FAILED, text, WAY_OUT, stage=stage, command=command)
+        return Reason(Code.STAGE_FAILED, text, f"you {WAY_OUT}", stage=stage, command=command)
     ordered = sorted((p for p in facts.packages if p.reason is not None), key=lambda p: _WEIGHT.get(p.progress, 9))
     reason = shut(scope, facts) or (ordered[0].reason if ordered else _leaving(facts))
     return told(facts, reason, now)
@@ -81,14 +81,14 @@ def told(facts: NodeFacts, reason: Reason | None, now: float) -> Reason | None:
     warning = next(warnings, None)
     if warning is None:
         return reason
-    return Reason(warning.code, warning.text, _WARNING_RELEASE.get(warning.code, "mend that, and the stage goes on"))
+    return Reason(warning.code, warning.text, _WARNING_RELEASE.get(warning.code, "you fix the cause"))
 
 
 _WARNING_RELEASE: Final[Mapping[Code, str]] = {
-    Code.IMAGE_PULL: "the image can be pulled: its name and version are right, the registry answers, the pull secret fits",
-    Code.NEVER_ACKNOWLEDGED: f"the kubelet answers; if the node is dead, {WAY_OUT}",
-    Code.OVERDUE: f"the kubelet answers; if the node is dead, {WAY_OUT}",
-    Code.UNRESPONSIVE: WAY_OUT,
+    Code.IMAGE_PULL: "the image can be pulled; check its name, its version, the registry and the pull secret",
+    Code.NEVER_ACKNOWLEDGED: f"the kubelet responds; if it stays down, {WAY_OUT}",
+    Code.OVERDUE: f"the kubelet responds; if it stays down, {WAY_OUT}",
+    Code.UNRESPONSIVE: f"you {WAY_OUT}",
 }
 
 
@@ -123,7 +123,7 @@ def not_written(context: Context, facts: NodeFacts, status: Status) -> Reason | 
     if answer is None or (answer.passing and answer.count < _FAILURES):
         return None
     text = f"node {facts.name} could not be written: {what}{shorten(answer.text)}"
-    return Reason(Code.WRITE_FAILED, text, "mend what the API server names; it is tried again by itself", answer.at)
+    return Reason(Code.WRITE_FAILED, text, "the API server accepts the write; the operator keeps retrying", answer.at)
 
 
 def stands_still(context: Context, facts: NodeFacts, gate: Gate) -> bool:
@@ -159,15 +159,17 @@ def shut(scope: Scope, facts: NodeFacts) -> Reason | None:
     """What blocks the node itself, whatever its packages wait for (ROL-2 to ROL-4)."""
     if facts.malformed is not None:
         return Reason(
-            Code.MALFORMED, f"node state is malformed: {facts.malformed}", "repair or remove the nodeState annotation"
+            Code.MALFORMED,
+            f"node state is malformed: {facts.malformed}",
+            "you repair or remove the nodeState annotation",
         )
     if facts.ignored:
-        return Reason(Code.IGNORED, "the ignore label is set", "remove the label")
+        return Reason(Code.IGNORED, "the ignore label is set", "you remove the label")
     if facts.untolerated:
         names = ", ".join(scope.describe(t) for t in facts.untolerated)
-        release = "remove the taint, or add it to additionalTolerations"
+        release = "you remove the taint, or add it to additionalTolerations"
         if all(taint.key in CONDITION_TAINTS for taint in facts.untolerated):
-            release = "the node has to recover; Kubernetes takes the taint away then"
+            release = "the node recovers and Kubernetes removes the taint"
         return Reason(Code.TAINT, f"taint not tolerated: {names}", release)
     return None
 

@@ -100,8 +100,8 @@ def package_configmaps(
         if write is not None and change is not None and not lands:
             write = None
         if change is not None and change.lost and not change.open:
-            text = f"the ConfigMap of package {name} is gone or not as it was, and {change.waits}"
-            reason = reason or Reason(Code.CONFIG_HELD, text, "that ends")
+            text = f"the ConfigMap of package {name} was deleted or modified, and is not restored while {change.waits}"
+            reason = reason or Reason(Code.CONFIG_HELD, text, "you resume or enable the NodeWright")
         if reason is not None and package.config_map:  # no pod mounts an empty one
             held[name] = reason
             answer = snapshot.refused.get(configmap_key(configmap))
@@ -118,7 +118,7 @@ def _being_updated(change: Change, package: Package) -> Reason:
     """Return the hold for a change. `apply` continues (CHG-2), unless there is no ConfigMap to mount (LIF-12)."""
     text = f"the configuration of package {change.package} is being updated ({change.named})"
     holds = "" if change.lost and package.config_map else Stage.CONFIG.value
-    return Reason(Code.CONFIG_HELD, text, "every node that has it goes back to its config stage", stage=holds)
+    return Reason(Code.CONFIG_HELD, text, "every node with the package has returned to its config stage", stage=holds)
 
 
 def _unwanted(cr: CR, snapshot: Snapshot, wanted: Collection[str], busy_labels: Names) -> tuple[ConfigMapDelete, ...]:
@@ -149,8 +149,8 @@ def write_or_reason(
     refused, reason = snapshot.refused.get(configmap_key(configmap)), None
     if refused is not None:
         # Keep the reason during retries. Only this error reveals a ConfigMap without our labels.
-        text = f"ConfigMap {configmap} of package {name} was refused: {refused.text}"
-        reason = Reason(Code.CONFIG_REFUSED, text, "correct configMap", refused.at)
+        text = f"ConfigMap {configmap} of package {name} was rejected: {refused.text}"
+        reason = Reason(Code.CONFIG_REFUSED, text, "you fix the package's configMap", refused.at)
         if refused.reason == ALREADY_EXISTS:
             reason = msgspec.structs.replace(_somebody_elses(configmap, name), since=refused.at)
         if now < retry_after(refused):
@@ -163,13 +163,13 @@ def write_or_reason(
     if not is_own(scope, current, name, facts):
         if _is_of_other_version(current, cr, name):
             text = f"ConfigMap {configmap} has the configuration of another version of package {name}"
-            return Reason(Code.CONFIG_LEAVING, text, "it is deleted, once nothing mounts it"), None
+            return Reason(Code.CONFIG_LEAVING, text, "no pod mounts that ConfigMap and the operator deletes it"), None
         if is_left(current, cr):
             return left_reason(configmap), None
         taken_by = _claimed_by(current, cr)
         if taken_by is not None:
             text = f"ConfigMap {configmap} of package {name} is taken by {taken_by}"
-            return Reason(Code.CONFIG_TAKEN, text, "rename one of the two, the package or the NodeWright"), None
+            return Reason(Code.CONFIG_TAKEN, text, "you rename one of the packages or NodeWrights"), None
         return _somebody_elses(configmap, name), None
     if not differs(current, body) and current.metadata.owner_references:
         return None, None
@@ -177,8 +177,8 @@ def write_or_reason(
 
 
 def _somebody_elses(configmap: str, package: str) -> Reason:
-    text = f"ConfigMap {configmap} of package {package} belongs to somebody else"
-    return Reason(Code.CONFIG_TAKEN, text, "delete it, or rename the package")
+    text = f"ConfigMap {configmap} of package {package} already exists and has another owner"
+    return Reason(Code.CONFIG_TAKEN, text, "you delete that ConfigMap, or rename the package")
 
 
 def _is_of_other_version(current: ConfigMap, cr: CR, package: str) -> bool:

@@ -8,6 +8,7 @@ from nodewright.engine.node.recording import Ended
 from nodewright.model.node_plan import Event, EventType
 from nodewright.model.node_state import Stage
 from nodewright.model.reason import Code
+from nodewright.words import counted
 
 STAGE_REASONS: Mapping[Stage, str] = {
     Stage.CONFIG: "State",
@@ -30,13 +31,13 @@ def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...
             continue
         type_ = EventType.NORMAL if end.succeeded else EventType.WARNING
         reason = STAGE_REASONS.get(end.stage, "Apply")
-        how = "completed" if end.succeeded else "failed for good"
+        how = "completed" if end.succeeded else "failed permanently"
         named = ", ".join((f"package{'s' if end.others else ''} {end.package} {end.version}", *end.others))
         note = f"{named}: {end.stage} {how} on {node}"
         events.append(Event(type_, reason, end.stage.value, f"{note} for NodeWright {cr}", node=node))
         events.append(Event(type_, reason, end.stage.value, note, series="stages" if end.succeeded else None))
         if end.unconfirmed:
-            note = f"{node} stayed Ready under its old boot ID after the reboot of {named}; the rollout goes on"
+            note = f"{node} stayed Ready with its old boot ID after the reboot of {named}; the rollout continues"
             events += [
                 Event(EventType.WARNING, "RebootNotConfirmed", end.stage.value, note, node=on) for on in (node, None)
             ]
@@ -51,7 +52,7 @@ def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
     for view in views:
         if not view.evidence.exceeded or keys.RESTART_LIMIT_EXCEEDED in view.job.metadata.annotations:
             continue
-        note = f"interrupt Job {view.name} failed on {node} after {view.evidence.restarts} restarts"
+        note = f"interrupt Job {view.name} failed on {node} after {counted(view.evidence.restarts, 'restart')}"
         events.append(Event(EventType.WARNING, "Interrupt", "RestartLimitExceeded", note, node=node))
         events.append(Event(EventType.WARNING, "Interrupt", "RestartLimitExceeded", note))
     return tuple(events)
@@ -60,7 +61,7 @@ def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
 def reboot_events(cr: str, node: str) -> tuple[Event, ...]:
     """Return the events for a reapply after a reboot (RTR-5): one on the node, and one series on the CR."""
     reason, action = Code.REBOOT.value, "Reconcile"
-    again = f"{node} booted: everything runs again"
+    again = f"{node} rebooted: all packages run again"
     return (
         Event(EventType.NORMAL, reason, action, f"{again} for NodeWright {cr}", node=node),
         Event(EventType.NORMAL, reason, action, again, series="reboots"),

@@ -143,8 +143,14 @@ def _start(
     answer = context.snapshot.refused.get(job_key(create.name))
     if answer is not None:
         # Keep the reason during retries, so that it does not flap.
-        text = f"Job {create.name} was refused: {answer.text}"
-        starts.reason = Reason(Code.JOB_REFUSED, text, "it is tried again by itself", answer.at, create.stage)
+        text = f"Job {create.name} was rejected: {answer.text}"
+        starts.reason = Reason(
+            Code.JOB_REFUSED,
+            text,
+            "the API server accepts the Job; the operator keeps retrying",
+            answer.at,
+            create.stage,
+        )
         starts.refused.append(starts.reason)
         if context.now < retry_after(answer):
             wakes.append(retry_after(answer))
