@@ -149,7 +149,7 @@ async def test_a_changed_configuration_that_is_held_is_told_above_the_nodes(s: S
     await s.until_node(done, "complete", within=60)
     await s.edit(packages={"tuning": package(configMap={"a": "2"})})
     told = await who.types("explain", s.name)
-    waits = f"the change of a of package tuning waits: the package has not completed on {slow}"
+    waits = f"the change to a of package tuning is held: the package has not completed on {slow}"
     assert told.splitlines()[1] == f"ConfigUpdateHeld: {waits}"
     assert await reasons(who, s.name) == {slow: "Running"}
 
@@ -163,7 +163,7 @@ async def test_a_package_that_waits_for_another_has_the_reason_of_that_one(s: Sc
     await s.apply({"tuning": package(), "late": package(dependsOn={"tuning": "1.0.0"})})
     await s.until(lambda: s.ran("apply", package="tuning") == 1, "the first runs")
     told = json.loads(await who.types("explain", s.name, node, "-o", "json"))
-    assert (told["reason"], told["why"]) == ("Running", "package tuning runs apply")
+    assert (told["reason"], told["why"]) == ("Running", "package tuning is running apply")
 
 
 @scenario(within=300, exclusive=True)

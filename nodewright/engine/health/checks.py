@@ -84,7 +84,7 @@ def _allocatable(resource: str, facts: NodeFacts, state: NodeHealth) -> Result:
         return PASSES if _amount(now) > 0 else _fails(f"allocatable {resource} is {now}, and must be more than 0")
     if _amount(now) >= _amount(before):
         return PASSES
-    return _fails(f"allocatable {resource} was {before} before the change and is now {now}")
+    return _fails(f"allocatable {resource} was {before} before the change and is {now} now")
 
 
 def _pods(check: PodCheck, node: str, state: NodeHealth, snapshot: Snapshot) -> Result:

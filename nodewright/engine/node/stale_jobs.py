@@ -71,7 +71,7 @@ def _finished_is_stale(view: JobView, entry: Entry | None) -> str | None:
     if stage is Stage.APPLY and entry.stage is Stage.UPGRADE and view.evidence.verdict is Verdict.COMPLETE:
         return None  # it came before the upgrade (SAF-6)
     if entry.stage.order < stage.order:
-        return "node state went back to an earlier stage"
+        return "node state is back before its stage"
     if entry.state is State.COMPLETE:
         return None if entry.run == view.claim.run else "its stage was run again"
     if failed_for_good(entry, view):

@@ -17,19 +17,19 @@ def _under(racks: dict[str, str], **spec) -> Shown:
     return world
 
 
-@state("BudgetExhausted", "MaintenancePolicy fleet has no room", "maxUnavailable is raised", DESCRIBE)
+@state("BudgetExhausted", "MaintenancePolicy fleet allows no more", "raise maxUnavailable", DESCRIBE)
 def the_policy_has_no_room() -> Shown:
     """BUD-12"""
     return _under({"n1": "a"}, maxUnavailable={"count": 0})
 
 
-@state("DomainBusy", "opens no further domain", "of an open domain complete", DESCRIBE)
+@state("DomainBusy", "limit of open domains", "of an open domain complete", DESCRIBE)
 def another_domain_is_open() -> Shown:
     """BUD-12"""
     return _under({"n1": "b", "n2": "a"}, topology={"key": "rack"})
 
 
-@state("DomainTooLarge", "the domain is too large", "together is turned off", DESCRIBE)
+@state("DomainTooLarge", "domain is too large", "turn off topology.together", DESCRIBE)
 def its_domain_never_fits() -> Shown:
     """BUD-6"""
     return _under({"n1": "a", "n2": "a"}, topology={"key": "rack", "together": True}, maxUnavailable={"count": 1})

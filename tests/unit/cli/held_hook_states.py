@@ -32,7 +32,7 @@ def a_hook_fails_for_its_batch() -> Shown:
     return asked(GATE, {"": FAIL})
 
 
-@state("HookPending", "waiting for hooks", "they allow", STATUS)
+@state("HookPending", "waiting for hooks", "every hook allows", STATUS)
 def a_hook_has_not_replied() -> Shown:
     """HOK-7"""
     return asked(TICKET, {"n1": HANG})

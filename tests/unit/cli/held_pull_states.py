@@ -7,7 +7,7 @@ from tests.unit.engine.world import package
 PODS = "kubectl get pods -n nodewright -o wide -l nodewright.nvidia.com/name=tuning,nodewright.nvidia.com/stage=pull"
 
 
-@state("PullingImages", "its images are being pulled", "the pull ends", PODS)
+@state("PullingImages", "pulling images", "the pull finishes", PODS)
 def its_images_are_pulled() -> Shown:
     """WRK-2"""
     world = Shown("n1")

@@ -83,7 +83,7 @@ def the_rollout_stopped() -> Shown:
     return world
 
 
-@state("BudgetZero", "admits no node", "interruptionBudget", "kubectl edit nodewright tuning")
+@state("BudgetZero", "allows 0 nodes", "interruptionBudget", "kubectl edit nodewright tuning")
 def the_budget_is_zero() -> Shown:
     return rollout(interruptionBudget={"count": 0})
 
@@ -105,7 +105,9 @@ def an_earlier_nodewright_is_paused() -> Shown:
     return world
 
 
-@state("Predecessor", "early (being deleted) on n1", "its deletion ends on n1", "kubectl nodewright explain early n1")
+@state(
+    "Predecessor", "early (being deleted) on n1", "its deletion finishes on n1", "kubectl nodewright explain early n1"
+)
 def an_earlier_nodewright_is_being_deleted() -> Shown:
     """CHG-11: it never completes there again, which is what was awaited."""
     world = Shown("n1")
@@ -164,7 +166,7 @@ def the_node_has_a_taint() -> Shown:
     return world
 
 
-@state("TaintNotTolerable", "memory-pressure", "the node has to recover", "kubectl describe node n1")
+@state("TaintNotTolerable", "memory-pressure", "the node recovers", "kubectl describe node n1")
 def the_node_has_a_taint_that_comes_back() -> Shown:
     """ROL-3: Kubernetes puts it there as long as the node is short of memory"""
     world = Shown("n1")
@@ -183,7 +185,7 @@ def node_state_is_malformed() -> Shown:
     return world
 
 
-@state("Running", "kernel runs apply", "ends", LOGS)
+@state("Running", "kernel is running apply", "ends", LOGS)
 def a_stage_runs() -> Shown:
     world = rollout()
     world.turn()
@@ -191,7 +193,7 @@ def a_stage_runs() -> Shown:
     return world
 
 
-@state("Running", "kernel runs apply again after 1 failed attempt", "ends", LOGS)
+@state("Running", "kernel is running apply again after 1 failed attempt", "ends", LOGS)
 def a_stage_is_retried() -> Shown:
     world = a_stage_runs()
     world.fail_attempt(APPLY)
@@ -199,7 +201,7 @@ def a_stage_is_retried() -> Shown:
     return world
 
 
-@state("StageFailed", "failed for good at apply", "rerun", LOGS)
+@state("StageFailed", "failed permanently at apply", "rerun", LOGS)
 def a_stage_failed() -> Shown:
     world = rollout()
     world.outcomes[APPLY] = "fail"
@@ -207,7 +209,7 @@ def a_stage_failed() -> Shown:
     return world
 
 
-@state("RetryBackoff", "without a failure of its own", "back-off", LOGS)
+@state("RetryBackoff", "no sign that the package caused it", "backoff", LOGS)
 def a_kubelet_refused_every_attempt() -> Shown:
     world = a_stage_runs()
     world.refuse(APPLY)
@@ -215,12 +217,12 @@ def a_kubelet_refused_every_attempt() -> Shown:
     return world
 
 
-@state("Running", "kernel runs interrupt", "ends", LOGS)
+@state("Running", "kernel is running interrupt", "ends", LOGS)
 def an_interrupt_runs() -> Shown:
     return at_stage("interrupt", packages=REBOOT)
 
 
-@state("StageFailed", "failed for good at interrupt", "rerun", LOGS)
+@state("StageFailed", "failed permanently at interrupt", "rerun", LOGS)
 def an_interrupt_failed() -> Shown:
     world = an_interrupt_runs()
     (running,) = world.running()
@@ -229,7 +231,9 @@ def an_interrupt_failed() -> Shown:
     return world
 
 
-@state("InterruptRunning", "of NodeWright first", "it ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}")
+@state(
+    "InterruptRunning", "of NodeWright first", "Job ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}"
+)
 def an_interrupt_of_another_nodewright_runs() -> Shown:
     world = Shown("n1")
     world.cr("first", priority=1, packages={"other": package(interrupt={"type": "noop"})})
@@ -243,7 +247,7 @@ def an_interrupt_of_another_nodewright_runs() -> Shown:
     return world
 
 
-@state("Running", "drivers runs apply", "ends", LOGS.replace("kernel", "drivers"))
+@state("Running", "drivers is running apply", "ends", LOGS.replace("kernel", "drivers"))
 def an_interrupt_waits_for_a_package_that_shares_it() -> Shown:
     world = Shown("n1")
     world.cr(packages={**REBOOT, "drivers": package(interrupt={"type": "reboot"})})
@@ -252,7 +256,7 @@ def an_interrupt_waits_for_a_package_that_shares_it() -> Shown:
     return world
 
 
-@state("Drain", "1 pod is leaving", "gone", PODS)
+@state("Drain", "1 pod is leaving", "drained", PODS)
 def pods_leave_the_node() -> Shown:
     return draining()
 
@@ -262,7 +266,7 @@ def a_pod_may_not_be_evicted() -> Shown:
     return draining(owner="", drainConfig={"force": False})
 
 
-@state("DrainBlocked", "disruption budget", "may be evicted", "kubectl get poddisruptionbudgets --all-namespaces")
+@state("DrainBlocked", "disruption budget", "allows the eviction", "kubectl get poddisruptionbudgets --all-namespaces")
 def a_budget_refuses_evictions() -> Shown:
     return refused_by_a_budget()
 
@@ -281,7 +285,7 @@ def refused_by_a_budget(named: str = "") -> Shown:
 @state(
     "DrainBlocked",
     "(PodDisruptionBudget default/web)",
-    "may be evicted",
+    "allows the eviction",
     "kubectl describe poddisruptionbudget --namespace default web",
 )
 def a_budget_refuses_evictions_and_is_known() -> Shown:
@@ -296,7 +300,7 @@ def a_drain_ran_out_of_time() -> Shown:
     return world
 
 
-@state("NonInterruptPodsRunning", "default/web", "they end", PODS)
+@state("NonInterruptPodsRunning", "default/web", "the pods finish", PODS)
 def protected_pods_run() -> Shown:
     return draining(labels={"app": "train"}, podNonInterruptLabels={"matchLabels": {"app": "train"}})
 
@@ -311,7 +315,7 @@ def a_dependency_was_uninstalled() -> Shown:
     return world
 
 
-@state("Running", "kernel runs uninstall", "ends", LOGS)
+@state("Running", "kernel is running uninstall", "ends", LOGS)
 def an_uninstall_runs() -> Shown:
     world = Shown("n1")
     world.cr(packages=LEAVES)
@@ -339,7 +343,7 @@ def deleted(make: Callable[[Shown], None]) -> Shown:
     return world
 
 
-@state("Running", "kernel runs uninstall", "ends", LOGS)
+@state("Running", "kernel is running uninstall", "ends", LOGS)
 def a_deletion_uninstalls() -> Shown:
     return deleted(lambda world: None)
 
@@ -362,12 +366,12 @@ def a_deletion_waits_while_paused() -> Shown:
     return deleted(lambda world: world.order(pause="true"))
 
 
-@state("InvalidSpec", "depends on zz", "correct", "kubectl edit nodewright tuning")
+@state("InvalidSpec", "depends on zz", "fix", "kubectl edit nodewright tuning")
 def the_spec_is_not_valid() -> Shown:
     return rollout(packages={"kernel": package(dependsOn={"zz": "1.0.0"})})
 
 
-@state("InvalidSpec", "DeploymentPolicy policy is not valid", "correct policy", "kubectl edit deploymentpolicy policy")
+@state("InvalidSpec", "DeploymentPolicy policy is not valid", "fix policy", "kubectl edit deploymentpolicy policy")
 def the_policy_is_not_valid() -> Shown:
     world = Shown("n1")
     world.policy(default={"budget": {"count": 0}})

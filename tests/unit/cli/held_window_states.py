@@ -21,7 +21,7 @@ def its_window_is_closed() -> Shown:
     return _under(windows=[{"start": "22:00", "duration": "1h"}])
 
 
-@state("Frozen", "has the freeze launch", "removed from the policy", DESCRIBE)
+@state("Frozen", "an active freeze, launch", "remove that freeze", DESCRIBE)
 def a_freeze_holds() -> Shown:
     """WIN-8"""
     return _under(freezes=[{"name": "launch", "from": "2025-01-01T00:00:00Z"}])

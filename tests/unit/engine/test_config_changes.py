@@ -679,7 +679,7 @@ def test_a_configuration_that_is_gone_and_wanted_no_more_is_told_without_a_key()
     world.order(pause="true")
     world.settle()
     assert [event.note for event in world.events if event.reason == "ConfigUpdateHeld"] == [
-        "the change of all keys of package kernel waits: the NodeWright is paused"
+        "the change to all keys of package kernel is held: the NodeWright is paused"
     ]
     world.order(pause=None)
     for _ in range(3):

@@ -186,7 +186,7 @@ def test_a_deletion_names_every_uninstall_that_failed() -> None:
     """CHG-12: each cause with its nodes, two of them on one node too."""
     world = deleted_with_failing_uninstalls("n1:aa-1.0.0:uninstall", "n1:bb-1.0.0:uninstall", "n2:bb-1.0.0:uninstall")
     message = world.condition("DeletionBlocked")["message"]  # type: ignore[index]
-    ended = "failed for good at uninstall: exit code 1 of step-1"
+    ended = "failed permanently at uninstall: exit code 1 in container step-1"
     assert message.startswith(f"package aa {ended} (node n1); package bb {ended} (nodes n1, n2); ")
 
 
@@ -269,7 +269,7 @@ def test_a_deletion_names_a_drain_that_took_too_long_beside_an_uninstall_that_fa
     world.now += 20
     world.run()
     message = world.condition("DeletionBlocked")["message"]  # type: ignore[index]
-    assert "package aa failed for good at uninstall: exit code 1 of step-1 (node n1)" in message
+    assert "package aa failed permanently at uninstall: exit code 1 in container step-1 (node n1)" in message
     assert "default/web" in message
 
 
@@ -342,7 +342,7 @@ def test_an_uninstall_whose_configmap_is_refused_holds_the_deletion_and_says_so(
     blocked, shown = world.condition("DeletionBlocked"), world.crs[CR_NAME].published
     assert blocked is not None
     assert (blocked["status"], blocked["reason"]) == ("True", "UninstallPending")
-    assert f"ConfigMap {name} of package kernel was refused: exceeded quota" in blocked["message"]
+    assert f"ConfigMap {name} of package kernel was rejected: exceeded quota" in blocked["message"]
     world.now += 1
     draft = world.plan().status
     assert draft is not None
@@ -371,7 +371,7 @@ def test_a_deletion_names_what_holds_other_nodes_beside_one_whose_state_cannot_b
     assert blocked is not None
     assert blocked["reason"] == "MalformedNodeState"
     assert "not readable on node n1" in blocked["message"]
-    assert ("uninstalled on node n2" if paused else "the ignore label is set (node n2)") in blocked["message"]
+    assert ("are pending on node n2" if paused else "the ignore label is set (node n2)") in blocked["message"]
 
 
 def test_a_deletion_names_a_pod_that_was_left_without_its_job() -> None:
@@ -582,7 +582,7 @@ def test_the_way_out_of_a_stuck_uninstall_is_one_that_admission_lets_in() -> Non
     world.delete_cr()
     world.run()
     blocked = next(c for c in world.crs[CR_NAME].published["conditions"] if c["type"] == "DeletionBlocked")
-    assert "set uninstall.enabled, and apply beside it, to false" in blocked["message"]
+    assert "set uninstall.enabled and uninstall.apply to false" in blocked["message"]
     assert world.cr(packages={"aa": package(uninstall={"enabled": False, "apply": True})}).faults
     assert not world.cr(packages={"aa": package(uninstall={"enabled": False, "apply": False})}).faults
     world.run()

@@ -287,10 +287,7 @@ def test_a_drain_that_ran_out_of_time_says_what_releases_it() -> None:
     world.settle()
     stalled = world.condition("Stalled") or {}
     assert (stalled["status"], stalled["reason"]) == ("True", "StageFailed")
-    assert (
-        stalled["message"]
-        == "drainConfig.timeout was over before its pods had left node n1; remove the pods, or reset the node"
-    )
+    assert stalled["message"] == "the drain exceeded drainConfig.timeout on node n1; remove the pods, or reset the node"
 
 
 def test_a_timeout_fires_on_time_once_and_across_a_restart() -> None:

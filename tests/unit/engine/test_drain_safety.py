@@ -313,7 +313,7 @@ def test_a_reboot_waits_for_the_volumes_of_evicted_pods_and_no_others(name: str)
     world.restart()
     world.run()
     assert created(world, "interrupt") == 0
-    assert world.plan().outcomes["n1"].reason.text.endswith("still in use: csi^db")
+    assert world.plan().outcomes["n1"].reason.text.endswith("volumes to unmount: csi^db")
     in_use(world, "csi^shared")
     world.run()
     assert created(world, "interrupt") == 1
@@ -365,7 +365,7 @@ def test_after_the_timeout_it_is_the_cause_and_the_last_refusal_has_its_time(res
     assert ((reason, message), reason) == (first, "DrainTimeout")
     for text in (message, world.plan().outcomes["n1"].reason.text):
         assert "drainConfig.timeout" in text
-        assert ("last refused by " if restart else f"last refused at {rfc3339(at)}") in text
+        assert ("last rejected by " if restart else f"last rejected at {rfc3339(at)}") in text
         assert text.endswith(": budget web")
 
 

@@ -48,4 +48,4 @@ def test_an_ignored_node_that_never_completed_holds_it_and_the_ways_out_are_name
     world.run()
     (note,) = (event.note for event in world.events if event.reason == "ConfigUpdateHeld")
     assert mounted(world) == "1"
-    assert "on n2: remove the label, take the node out of the selection, or delete the node" in note
+    assert "on n2: remove the label, deselect the node, or delete the node" in note

@@ -454,7 +454,9 @@ def test_a_node_that_never_came_back_from_its_reboot_has_failed_whatever_else_is
     world.now = wakes
     world.settle()
     assert (world.status("n1"), world.status("n2")) == ("erroring", "waiting")  # SAF-1
-    assert [(e.reason, e.action) for e in world.events if "does not end" in e.note] == [("JobNotDeleted", "interrupt")]
+    assert [(e.reason, e.action) for e in world.events if "pods have not ended" in e.note] == [
+        ("JobNotDeleted", "interrupt")
+    ]
     world.ready("n1", "True")  # it does come back, a day later
     world.taint("n1")
     world.run()

@@ -87,7 +87,10 @@ def test_a_node_that_booted_says_that_its_old_jobs_hold_it() -> None:
     world.settle()
     reason = world.plan().outcomes["n1"].reason
     assert reason is not None
-    assert (reason.code.value, reason.text) == ("JobTerminating", "the node booted, and its old Jobs have yet to go")
+    assert (reason.code.value, reason.text) == (
+        "JobTerminating",
+        "the node rebooted; waiting for its old Jobs to be deleted",
+    )
 
 
 def test_a_member_keeps_its_slot_until_the_reboot_is_handled_and_nothing_starts_there_before() -> None:

@@ -33,7 +33,7 @@ def test_the_job_of_a_package_that_left_the_spec_is_let_go_before_another_starts
     assert (world.running(), world.status("n1")) == (["n1:aa-1.0.0:apply"], "in_progress")
     reason = world.plan().outcomes["n1"].reason
     assert reason is not None
-    assert reason.text == "waits for the old Job of aa to go"
+    assert reason.text == "waiting for the old Job of aa to be deleted"
     world.finish_deletions()
     world.settle()
     assert world.running() == ["n1:bb-1.0.0:apply"]

@@ -209,9 +209,9 @@ def test_stalled_names_everything_that_failed_on_a_node() -> None:
     assert stalled is not None
     assert stalled["reason"] == "StageFailed"
     for cause in (
-        "stages of package kernel failed for good on node n1",
-        "uninstalls of package old failed for good on node n1",
-        "drainConfig.timeout was over",
+        "stages of package kernel failed permanently on node n1",
+        "uninstalls of package old failed permanently on node n1",
+        "the drain exceeded drainConfig.timeout on node n1",
     ):
         assert cause in stalled["message"]
 
@@ -234,7 +234,7 @@ def test_stalled_names_a_stopped_rollout_and_the_condition_its_nodes() -> None:
     assert stalled(world) == "RolloutStopped"
     message = world.condition("RolloutStopped")["message"]  # type: ignore[index]
     assert message == "compartment __default__ stopped after batch 1: failed node n1"
-    assert world.condition("Stalled")["message"] == f"{message}; reset its batch state to go on"  # type: ignore[index]
+    assert world.condition("Stalled")["message"] == f"{message}; reset its batch state to continue"  # type: ignore[index]
 
 
 @pytest.mark.parametrize(
@@ -361,7 +361,7 @@ def test_a_stage_shows_that_runs_on_a_node_whose_state_cannot_be_read() -> None:
     world.settle()
     running = world.condition("ApplyPackage")
     assert running is not None
-    assert (running["status"], running["message"]) == ("True", "stages run of kernel")
+    assert (running["status"], running["message"]) == ("True", "running stages of kernel")
     world.run()
     assert world.condition("ApplyPackage")["status"] == "False"  # type: ignore[index]
 

@@ -152,7 +152,7 @@ def test_every_job_that_is_refused_on_a_node_shows() -> None:
         world.refused[job_key(name)] = Answer("exceeded quota", world.now)
     world.settle()
     notes = [event.note for event in world.events if event.reason == "JobNotCreated"]
-    assert sorted(notes) == sorted(f"Job {name} was refused: exceeded quota (node n1)" for name in names[:2])
+    assert sorted(notes) == sorted(f"Job {name} was rejected: exceeded quota (node n1)" for name in names[:2])
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -242,7 +242,9 @@ def test_what_was_uninstalled_is_not_named_beside_one_that_never_was() -> None:
     world.run()
     status, message = skipped(world) or ("", "")
     assert (world.state("n1"), status) == ({}, "True")
-    assert message == "to be uninstalled, and on no node: bb; uninstall.apply: false installs it"
+    assert (
+        message == "marked for uninstall, but not installed on any node: bb; to install, set uninstall.apply to false"
+    )
 
 
 @pytest.mark.parametrize("failing", [False, True])
@@ -262,7 +264,10 @@ def test_an_edit_does_not_make_an_uninstalled_package_one_that_never_was(edit: d
         world.restart()
         world.run()
         assert "aa|1.0.0" not in world.state("n1")
-        assert skipped(world) == ("True", "to be uninstalled, and on no node: bb; uninstall.apply: false installs it")
+        assert skipped(world) == (
+            "True",
+            "marked for uninstall, but not installed on any node: bb; to install, set uninstall.apply to false",
+        )
 
 
 def test_an_edit_cannot_strand_the_interrupt_of_an_uninstall() -> None:
@@ -436,7 +441,7 @@ def test_a_failed_uninstall_is_told_with_what_runs_it_again() -> None:
     world.outcomes["n1:kernel-1.0.0:uninstall"] = "fail"
     world.run()
     message = world.condition("Stalled")["message"]  # type: ignore[index]
-    assert message == "uninstalls of package kernel failed for good on node n1; delete the failed Jobs"
+    assert message == "uninstalls of package kernel failed permanently on node n1; delete the failed Jobs"
 
 
 def test_an_uninstalls_interrupt_that_failed_has_failed_for_all_who_share_it() -> None:
@@ -474,5 +479,5 @@ def test_a_failed_interrupt_that_uninstalls_share_is_told_as_theirs_while_its_jo
     world.fail_target(world.job("n1:bb-1.0.0:uninstall-interrupt").metadata.name, "DeadlineExceeded")
     world.settle()
     message = world.condition("Stalled")["message"]  # type: ignore[index]
-    assert message == "uninstalls of packages aa, bb failed for good on node n1; delete the failed Jobs"
+    assert message == "uninstalls of packages aa, bb failed permanently on node n1; delete the failed Jobs"
     assert world.condition("ApplyPackage")["status"] == "False"  # type: ignore[index]

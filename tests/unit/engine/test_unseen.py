@@ -134,9 +134,9 @@ def test_a_kubelet_that_keeps_refusing_is_named_with_its_reason() -> None:
 @pytest.mark.parametrize(
     ("toleration", "why"),
     [
-        ({"key": "gpu", "operator": "Equal", "value": "b"}, "for value 'b'"),
-        ({"key": "gpu"}, "for value ''"),
-        ({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}, "for effect NoExecute"),
+        ({"key": "gpu", "operator": "Equal", "value": "b"}, "its value is 'b'"),
+        ({"key": "gpu"}, "its value is ''"),
+        ({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}, "its effect is NoExecute"),
     ],
 )
 def test_a_taint_is_told_with_its_value_and_why_a_toleration_does_not_match(
@@ -163,7 +163,7 @@ def test_nobody_is_told_to_remove_a_taint_that_kubernetes_puts_back(key: str) ->
     world.taint("n1", (f"node.kubernetes.io/{key}", "NoSchedule"))
     world.cr(packages={"aa": package()})
     world.settle()
-    assert "has to recover" in held(world, "n1").release
+    assert "the node recovers" in held(world, "n1").release
     world.taint("n1", (f"node.kubernetes.io/{key}", "NoSchedule"), ("gpu", "NoSchedule"))
     world.settle()
     assert "remove the taint" in held(world, "n1").release

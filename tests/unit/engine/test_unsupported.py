@@ -72,7 +72,7 @@ def test_a_configmap_whose_owner_was_taken_away_is_taken_back(is_seen_first: boo
     assert world.configmaps["tuning-kernel-1.0.0"].data == second
     assert [each.metadata.name for each in world.configmaps.values() if not each.metadata.owner_references] == []
     assert [e.note for e in world.events if e.reason == "ConfigUpdateApplied"] == [
-        "the change of b of package kernel lands"
+        "applied the change to b of package kernel"
     ]
 
 

@@ -47,7 +47,7 @@ def test_a_job_that_does_not_go_shows_on_a_deletion_after_a_minute() -> None:
     assert shown is not None
     assert (shown["status"], shown["reason"]) == ("True", "UninstallPending")
     assert "node n1" in shown["message"]
-    assert "Jobs do not go away" in shown["message"]
+    assert "Jobs are stuck terminating" in shown["message"]
     assert world.condition("Stalled")["reason"] == "DeletionBlocked"  # type: ignore[index]
     assert sorted(warnings(world)) == ["DeletionBlocked", "JobNotDeleted"]
     world.now += 3600
