@@ -1,4 +1,4 @@
-"""Every decision about a NodeWright: a snapshot in, a plan out, without a client, an event loop or a clock.
+"""Turns a snapshot of the cluster into a plan for one NodeWright. It uses no client, event loop or clock.
 
 Start at `plan`, which calls the `steps` in order. The rules are in `node` (what is true on one node), `disruption`
 (cordon and drain), `constraints` (whether a node may start), `rollout` (batches), `writes` and `status`. `deletion`

@@ -1,4 +1,4 @@
-"""One reconcile: a snapshot in, a plan out (LIF-1).
+"""Plans one reconcile from a snapshot (LIF-1).
 
 `Engine.plan` is synchronous and deterministic. Malformed input becomes a reason and a condition, never an exception.
 """
@@ -47,7 +47,7 @@ class Engine:
         self._cache = EngineCache(settings, sys.maxsize if at_leisure else limit.NODE_LIMIT)
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
-        """What this reconcile does. `now` is in seconds since the epoch."""
+        """Return the plan for this reconcile. `now` is in seconds since the epoch."""
         cr = snapshot.cr
         if is_deleting(cr):
             return deletion.plan(snapshot, now, self._cache, self._taints(snapshot))
@@ -60,7 +60,7 @@ class Engine:
         return self._roll_out(snapshot, self._cache.nodes(snapshot, cr.spec), now) or Plan(wake_at=now, is_partial=True)
 
     def _roll_out(self, snapshot: Snapshot, cache: NodeCache, now: float) -> Plan | None:
-        """The plan of a rollout; None while more nodes need evaluating than one reconcile takes."""
+        """Return the plan of a rollout, or None if too many nodes are stale to evaluate in one reconcile."""
         # 1. Evaluate nodes.
         if not self._evaluate(snapshot, cache):
             return None
@@ -148,7 +148,7 @@ class Engine:
         return cr.spec is None or is_deleting(cr) or self._evaluate(snapshot, self._cache.nodes(snapshot, cr.spec))
 
     def forget(self, cr: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Drop the cached data of a deleted NodeWright."""
         self._cache.forget(cr)
 
     def _evaluate(self, snapshot: Snapshot, cache: NodeCache) -> bool:
@@ -159,7 +159,7 @@ class Engine:
         return False
 
     def _turn(self, snapshot: Snapshot, without: Collection[str] = ()) -> Turn:
-        """The order among NodeWrights. Nodes that cannot be tainted are left out: they hold no other (RTR-3)."""
+        """Return the order among NodeWrights. Nodes that cannot be tainted are left out and block nothing (RTR-3)."""
         if without:
             snapshot = replace(snapshot, nodes=[node for node in snapshot.nodes if node.metadata.name not in without])
         return Turn(snapshot, self._is_complete, self._cache.turns(snapshot.cr))

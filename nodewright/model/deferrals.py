@@ -1,4 +1,4 @@
-"""What the deferral of busy nodes needs from the operator, and what it reports (WRK-7, WRK-8)."""
+"""The pod lists and watches that are needed to defer busy nodes (WRK-7, WRK-8)."""
 
 from dataclasses import dataclass
 

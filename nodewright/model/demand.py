@@ -23,7 +23,7 @@ Site = tuple[Place, ...]
 
 
 class Need(NamedTuple):
-    """The nodes and domains that a group has under one policy."""
+    """The nodes and domains of a group that count against one policy."""
 
     policy: str
     nodes: frozenset[str]
@@ -53,7 +53,7 @@ class Want(NamedTuple):
     groups: tuple[Group, ...]
     most: int
     after: frozenset[str] = frozenset()
-    """The want counts once the NodeWright has no claim on these nodes, which are its batch in progress."""
+    """The nodes of the batch in progress. The demand applies only after their claims have ended."""
 
 
 Demand = tuple[Want, ...]
@@ -61,12 +61,12 @@ Demand = tuple[Want, ...]
 
 @dataclass(frozen=True, slots=True)
 class Rivals:
-    """What the leader knows beyond the Nodes. A caller that plans once needs none of it."""
+    """The leader's in-memory data about claims and demands. A caller that plans only once does not need it."""
 
     pending: AbstractSet[str] = frozenset()
-    """Nodes with a claim that is planned, being written or in doubt."""
+    """Nodes with a claim that is planned, is being written, or may have been stored without a response."""
     demands: Mapping[str, Demand] = field(default_factory=dict)
-    """By NodeWright, as of its last plan."""
+    """Each NodeWright's demand, as of its last plan."""
     unheard: AbstractSet[str] = frozenset()
     """The NodeWrights that this leader has not planned yet."""
 

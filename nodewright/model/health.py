@@ -10,7 +10,7 @@ from nodewright.model.reason import Code
 
 
 class Phase(StrEnum):
-    """Where a node is between its selection for a batch and its verdict."""
+    """A node's health phase, from its selection for a batch until it passes or fails."""
 
     CHANGING = "changing"
     VERIFYING = "verifying"
@@ -32,20 +32,20 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
 
 class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
-    """The annotation. Times are RFC 3339; an empty one is a clock that is not running."""
+    """The annotation. Times are RFC 3339; an empty one means that the timer is not running."""
 
     revision: str
     phase: Phase
     baseline: dict[str, str] = {}
     """The allocatable amount of each checked resource before the change."""
     since: str = ""
-    """When the clock of the phase started, or when the verdict was reached."""
+    """When the phase's timer started, or when the node passed or failed."""
     passing_since: str = ""
     failing_since: str = ""
     rebooted: str = ""
-    """When the last reboot was ordered. Older reports prove nothing (HLT-3)."""
+    """When the last reboot was requested. Checks ignore older reports (HLT-3)."""
     unverified: bool = False
-    """In `changing`: an earlier change has not passed its checks, so the node must not be given back (WIN-4)."""
+    """In `changing`: an earlier change has not passed its checks, so the node must not be released (WIN-4)."""
     failure: Failure | None = None
     """The check that does not pass now, or that failed the node."""
 

@@ -1,4 +1,4 @@
-"""What a revision's rollout must remember when nodes are deleted: its failures and batches (HLT-7a, HLT-9).
+"""The failures and batch counts of a revision, which must survive the deletion of nodes (HLT-7a, HLT-9).
 
 It is stored in a ConfigMap that the NodeWright owns.
 """
@@ -21,7 +21,7 @@ class FailedNode(msgspec.Struct, frozen=True, gc=False):
 
 
 class Batches(msgspec.Struct, frozen=True, gc=False):
-    """How many batches of a compartment have reached nodes, and the rollout and batch in the picks of the last one."""
+    """The number of a compartment's batches that have changed nodes, and the last one's rollout and batch number."""
 
     count: int = 0
     last: tuple[int, int] = (0, 0)
@@ -34,9 +34,9 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     failed: dict[str, FailedNode] = {}
     """By the Node's UID."""
     failures: int = 0
-    """The number of failures so far, including nodes that have recovered or were forgiven."""
+    """The number of failures so far, including nodes that have recovered or that `resume` dropped."""
     resumed: str = ""
-    """The last `resume` that was applied. Each one forgives only the nodes that are gone at that time."""
+    """The last `resume` that was applied. It drops only the failures of nodes that were gone at that time."""
     batches: dict[str, Batches] = {}
     """By compartment; only with `approveAfter`."""
     halted: bool = False

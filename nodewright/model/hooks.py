@@ -1,4 +1,4 @@
-"""Hook calls that a plan asks for, and the replies that the next snapshot brings (HOK-4)."""
+"""The hook calls that a plan requests, and their responses, which arrive in a later snapshot (HOK-4)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -8,7 +8,7 @@ from nodewright.api.hooks import Hook
 
 
 class Verdict(StrEnum):
-    """What a reply means (HOK-2). `UNKNOWN` never allows."""
+    """The result of a hook call (HOK-2). `UNKNOWN` never lets a node proceed."""
 
     ALLOWED = "allowed"
     DENIED = "denied"
@@ -17,14 +17,14 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HookCall:
-    """One question to a hook. Equal calls share a reply and an `id`."""
+    """One request to a hook. Equal calls share a response and an `id`."""
 
     hook: Hook
     revision: str
     node: str = ""
     """Empty for `BeforeBatch`."""
     occasion: str = ""
-    """What else makes it a different question: the batch for `BeforeBatch`, the start of the checks for `Health`."""
+    """Distinguishes otherwise equal calls: the batch for `BeforeBatch`, the start of the checks for `Health`."""
     batch: int = field(default=0, compare=False)
     compartment: str = field(default="", compare=False)
 
@@ -36,20 +36,20 @@ class HookReply:
     verdict: Verdict
     text: str = ""
     since: float = 0.0
-    """When the call first had this verdict without interruption, in seconds since the epoch."""
+    """When the call last changed to this verdict, in seconds since the epoch."""
 
 
 HookReplies = Mapping[HookCall, HookReply]
-"""The replies of one NodeWright's hooks. A call without an entry has not been answered yet."""
+"""The responses of one NodeWright's hooks. A call without an entry has no response yet."""
 
 
 def reply_to(replies: HookReplies | None, call: HookCall) -> HookReply | None:
-    """Return the reply, or None while there is none. Where no hook is called (`replies` is None), all allow (HOK-8)."""
+    """Return the response, or None if there is none yet. If `replies` is None, every call is allowed (HOK-8)."""
     return HookReply(Verdict.ALLOWED) if replies is None else replies.get(call)
 
 
 def refusal_text(call: HookCall, reply: HookReply) -> str:
-    """Describe a reply that does not allow."""
+    """Describe a denial, or a call that returned no decision."""
     hook = call.hook
     if reply.verdict is Verdict.DENIED:
         return f"hook {hook.name} denied {'the node' if call.node else f'batch {call.batch}'}: {reply.text}"

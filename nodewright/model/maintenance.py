@@ -19,13 +19,13 @@ class Maintenance:
     selector: LabelSelector
     """Selects every node if the policy's own selector is invalid."""
     calendar: Calendar
-    """Of an invalid policy, only the freezes that can be read."""
+    """For an invalid policy, this has only the freezes that can be parsed."""
     faults: tuple[Fault, ...] = ()
     created: str = ""
-    """Its creation time. A node that was picked until then counts as claimed (BUD-2)."""
+    """Its creation time. A node that joined a batch before then counts as claimed (BUD-2)."""
 
     def selects(self, labels: Mapping[str, str]) -> bool:
-        """Whether the policy binds a node with these labels."""
+        """Whether the policy applies to a node with these labels."""
         return self.selector.matcher(labels)
 
 

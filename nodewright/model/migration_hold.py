@@ -1,4 +1,4 @@
-"""What the migration from the old operator keeps a NodeWright from doing (MIG-3, MIG-4)."""
+"""The restrictions on a NodeWright during the migration from the old operator (MIG-3, MIG-4)."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -13,7 +13,7 @@ class MigrationHold:
     held: Reason | None = None
     """Why no node is selected for a batch."""
     stopped: bool = False
-    """Nodes in progress start no next stage either."""
+    """Nodes in progress do not start their next stage either."""
     untouched: Reason | None = None
     """Why nothing is written to any node, not even its Status."""
     followed: bool = False

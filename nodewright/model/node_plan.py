@@ -151,7 +151,7 @@ class JobVerdict:
 
 @dataclass(frozen=True, slots=True)
 class JobLogs:
-    """Save the last log lines of an interrupt Job that exceeded its deadline on the Job, best effort (JOB-13)."""
+    """Annotate an interrupt Job that exceeded its deadline with its last log lines, best effort (JOB-13)."""
 
     job: Job
     pod: Pod

@@ -264,7 +264,7 @@ def with_kept_progress(entry: Entry) -> Entry | None:
 
 
 def dump(state: NodeState) -> str:
-    """The annotation's text, byte-deterministic (trap 60): keys sorted."""
+    """The annotation's text, with sorted keys so that equal states give equal bytes."""
     return msgspec.json.encode({key: to_fields(state[key]) for key in sorted(state)}).decode()
 
 

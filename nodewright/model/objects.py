@@ -33,7 +33,7 @@ def _share(each: msgspec.Struct, *fields: str) -> None:
 
 
 class OwnerReference(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The reference that makes garbage collection and claims (CON-13) work."""
+    """An owner reference, used for garbage collection and claims (CON-13)."""
 
     api_version: str = ""
     kind: str = ""
@@ -97,20 +97,20 @@ class Taint(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class NodeSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The scheduling side of a Node."""
+    """The fields of a Node's spec that affect scheduling."""
 
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
 
 
 class NodeInfo(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The kubelet's facts; only the boot ID matters (RTR-5)."""
+    """A Node's `status.nodeInfo`, reduced to the boot ID (RTR-5)."""
 
     boot_id: str = msgspec.field(name="bootID", default="")
 
 
 class NodeStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The reported side of a Node."""
+    """The fields of a Node's status that the engine reads."""
 
     conditions: tuple[Condition, ...] = ()
     node_info: NodeInfo = NodeInfo()
@@ -205,7 +205,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class PodSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """Where a pod runs and how long it may."""
+    """A pod's node and deadline."""
 
     node_name: str = ""
     active_deadline_seconds: int | None = None
@@ -307,7 +307,7 @@ class WorkloadPod(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
     @property
     def finished(self) -> bool:
-        """Succeeded or Failed: nothing of it runs any more."""
+        """Whether its phase is Succeeded or Failed."""
         return self.status.phase in ("Succeeded", "Failed")
 
     @property
@@ -371,7 +371,7 @@ class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
     @property
     def finished(self) -> bool:
-        """Complete or Failed (JOB-12); `FailureTarget` alone is not the end yet."""
+        """Whether the Job is Complete or Failed (JOB-12). `FailureTarget` alone does not count."""
         # Called for every Job in every reconcile. A generator is three times slower.
         for condition in self.status.conditions:  # noqa: SIM110
             if condition.status == "True" and condition.type in ("Complete", "Failed"):

@@ -16,7 +16,7 @@ class Claim(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A node's admission to disruptive work by its MaintenancePolicies (BUD-2)."""
 
     domains: dict[str, str]
-    """The node's labels that were topology keys then. A label may vanish while a driver is replaced."""
+    """The node's topology labels at the time of admission. A label may vanish while a driver is replaced."""
     time: str = ""
     group: int = 0
     """How many nodes were admitted together with it, itself included (BUD-7)."""
@@ -35,7 +35,7 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     new: bool = False
     """The node had never served workloads when it was selected (SAF-3a)."""
     returned: bool = False
-    """The node was given back and starts nothing. The pick goes when its unfinished Jobs have ended (WIN-4)."""
+    """The node is leaving its batch and starts nothing. The pick is removed when its Jobs have ended (WIN-4)."""
     parked: bool = False
     """The node waited for protected pods when its window closed, and keeps its cordon until the next one (WIN-4)."""
 

@@ -1,4 +1,4 @@
-"""What one reconcile wants done. The executor applies it; `node_plan` has the part for one node."""
+"""The plan of one reconcile. The executor applies it; `node_plan` has the part for one node."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ from nodewright.model.node_plan import ConfigMapDelete, ConfigMapWrite, Event, J
 from nodewright.model.outcome import NodeOutcomes
 
 MAX_BYTES: Final = 900 * 1024
-"""The largest status; of a larger one parts are left out (CON-6)."""
+"""The maximum size of a status. Parts of a larger one are left out (CON-6)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,9 +32,9 @@ class StatusDraft:
     at_once: bool = False
     long_lists: Callable[[], Mapping[str, tuple[str, ...]]] = dict
     whole: Callable[[], Mapping[str, Any]] | None = None
-    """The status, conditions aside, before anything was left out for its size (CON-6): what metrics count (OBS-1)."""
+    """Returns the untruncated status (CON-6) without conditions. Metrics are computed from it (OBS-1)."""
     least: Callable[[], dict[str, Any]] | None = None
-    """The status without all that makes it large, for an API server that rejects its size (LIF-4b)."""
+    """Returns the status without its per-node maps, for an API server that rejects its size (LIF-4b)."""
 
 
 class FinalizerChange(StrEnum):
@@ -79,6 +79,6 @@ class Plan:
     hook_calls: frozenset[HookCall] = frozenset()
     """The hook calls to make, or to keep repeating (HOK-4)."""
     is_partial: bool = False
-    """More nodes need evaluating than one reconcile takes. Nothing is decided, and the next one follows immediately."""
+    """Too many nodes are stale to evaluate in one reconcile. Nothing is decided, and the next starts immediately."""
     demand: Demand = ()
     """The capacity under MaintenancePolicies that other NodeWrights must leave to this one (BUD-9)."""

@@ -85,7 +85,7 @@ UNNAMED_VOLUME: Final = "?"
 
 
 class RebootInputs(Protocol):
-    """Answers questions about a node that is being drained. The first question may start the lookup."""
+    """Looks up data for a node that is being drained. The first call may only start the lookup."""
 
     def budgets(self, node: str, pods: Collection[WorkloadPod]) -> Collection[BudgetView] | None:
         """The budgets that cover any of these pods of the node; None until they are known."""

@@ -75,7 +75,7 @@ class Answer:
 
 
 UNKNOWN_AGENT_IMAGE: Final = "unknown/agent:0.0.0"
-"""What the plugin plans with when it cannot read the operator's `AGENT_IMAGE`."""
+"""The placeholder that the plugin uses when it cannot read the operator's `AGENT_IMAGE`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,28 +106,28 @@ class Objects(Protocol):
     """Object lookups for a reconcile, by the labels of CON-14 and regardless of owner. Unchanged results are reused."""
 
     def jobs_on(self, cr: str, node: str) -> tuple[Job, ...]:
-        """The Jobs of a CR name on a node, by the node's label value."""
+        """The Jobs with a CR's name label on a node, by the node's label value."""
 
     def jobs_of(self, cr: str) -> tuple[Job, ...]:
-        """All Jobs of a CR name."""
+        """All Jobs with a CR's name label."""
 
     def jobs_at(self, node: str) -> tuple[Job, ...]:
         """All Jobs on a node, by its label value, whichever the CR."""
 
     def pods_on(self, cr: str, node: str) -> tuple[Pod, ...]:
-        """The stage pods of a CR name on a node, by the node's label value."""
+        """The stage pods with a CR's name label on a node, by the node's label value."""
 
     def pull_jobs(self, cr: str) -> tuple[Job, ...]:
-        """The pull Jobs of a CR name (WRK-2). `jobs_on` and `jobs_at` leave them out."""
+        """The pull Jobs with a CR's name label (WRK-2). `jobs_on` and `jobs_at` leave them out."""
 
     def pull_pods(self, cr: str) -> tuple[Pod, ...]:
         """The pods of those Jobs. `pods_on` leaves them out."""
 
     def configmaps_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The packages' ConfigMaps of a CR name."""
+        """The package ConfigMaps with a CR's name label."""
 
     def metadata_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The nodes' metadata ConfigMaps of a CR name."""
+        """The node metadata ConfigMaps with a CR's name label."""
 
     def configmap(self, name: str) -> ConfigMap | None:
         """The ConfigMap of that name, of either kind."""
@@ -174,10 +174,10 @@ class Snapshot:
     """The MaintenancePolicies, by name."""
     rivals: Rivals = field(default_factory=Rivals)
     listed_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """By node whose pods were listed, those that an annotation protects, as `namespace/name` (WRK-7)."""
+    """For each node whose pods were listed, the pods that an annotation protects, as `namespace/name` (WRK-7)."""
     checked_pods: CheckedPods = no_checked_pods
     hooks: HookReplies | None = None
-    """The replies of the NodeWright's hooks. None where no hook is called and all are assumed to allow (HOK-8)."""
+    """The responses of the NodeWright's hooks. None means that hooks are not called and count as allowing (HOK-8)."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """The running pods that match the CR's `podNonInterruptLabels`, by node (INT-4); None until they are known."""

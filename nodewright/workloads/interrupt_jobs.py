@@ -139,7 +139,7 @@ def interrupt_job(
 def _containers(interrupt: Interrupt) -> dict[str, Interrupt]:
     """What each init container runs.
 
-    Other agents ignore the services of a `restartAllServices`, and an image's name does not tell which agent it is. So
+    Other agents ignore the services of a `restartAllServices`, and an image's name does not show which agent it is. So
     a second container always asks for them; our agent finds them already restarted (SAF-9).
     """
     if interrupt.type is not InterruptType.RESTART_ALL_SERVICES or not interrupt.services:

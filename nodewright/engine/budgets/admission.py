@@ -1,7 +1,7 @@
 """Fills the batches of one NodeWright with the nodes that its MaintenancePolicies admit (BUD-1, BUD-4 to BUD-10).
 
-Room goes to the rest of a domain that was written in part, then to nodes that go on, then to new picks. At each of
-these steps, NodeWrights that come earlier are served first.
+Free capacity goes first to the remaining nodes of a partly claimed domain, then to nodes that resume, then to new
+nodes. Within each of these steps, earlier NodeWrights (by priority, then name) are served first.
 """
 
 import heapq
@@ -32,12 +32,12 @@ from nodewright.model.snapshot import Snapshot
 _UNHEARD: Final = Reason(Code.EVALUATION, "waiting for the other NodeWrights to be evaluated", NEXT_PASS)
 _UNSETTLED: Final = Reason(Code.EVALUATION, "waiting for the operator to read or update an earlier node", NEXT_PASS)
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
-"""The codes, by prefix, with which one node holds its whole `together` domain (HOK-3, WRK-2, WRK-6)."""
+"""Prefixes of the reason codes that hold a whole `together` domain when one node has them (HOK-3, WRK-2, WRK-6)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budgets:
-    """What admission reads in one reconcile. `shared` are the nodes whose claim the NodeWright may use (BUD-10)."""
+    """The inputs of admission in one reconcile. `shared` are the nodes whose claim the NodeWright may use (BUD-10)."""
 
     scope: Scope
     snapshot: Snapshot
@@ -49,7 +49,7 @@ class Budgets:
 
 
 class Admission:
-    """One attempt to form the batches under some holds. `turns` has these holds and the nodes that it stops."""
+    """One attempt to form the batches. `turns` has the nodes that constraints hold, plus those that admission stops."""
 
     def __init__(self, budgets: Budgets, common: Round, turns: Mapping[str, Reason]) -> None:
         self._budgets, self._common = budgets, common
@@ -73,7 +73,7 @@ class Admission:
         self.turns = {**self._stopped, **turns} if self._stopped else turns
 
     def admit(self, node: NodeFacts) -> Reason | None:
-        """Admit a node that goes on, or return why it has to wait (ROL-10a)."""
+        """Admit a node that resumes, or return why it has to wait (ROL-10a)."""
         site = self._site(node)
         if not site or (node.pick is not None and node.pick.claim is not None):
             return None
@@ -86,7 +86,7 @@ class Admission:
         return reason
 
     def fill(self, batches: Mapping[str, Batch]) -> None:
-        """Pick the nodes of all compartments, and tell each batch why its other candidates wait."""
+        """Select the nodes for the batches of all compartments, and record why the other candidates wait."""
         apart = self._sort(batches)
         for node, batch in apart:
             if node.name in self._rest:
@@ -104,13 +104,13 @@ class Admission:
         self._explain(ordered, oversized, apart, batches, held)
 
     def settle(self, decided: Decided) -> Decided:
-        """Write the claims into the picks, and add what the NodeWright waits for."""
+        """Return the decisions with the new claims in their picks, and with the NodeWright's demand and shortages."""
         decisions, changed = decided.decisions, {}
         for name, claim in self._claims.items():
             if (pick := decisions[name].pick or self._facts[name].pick) is not None and not pick.over:
                 changed[name] = structs.replace(decisions[name], pick=structs.replace(pick, claim=claim))
         for name in self._stopped:
-            # It gives up its slot, or a predecessor's batch could wait for room that only its next batch frees.
+            # Release the slot. Otherwise a predecessor's batch could wait for room that only its next batch frees.
             node = self._facts[name]
             if (pick := decisions[name].pick or node.pick) and not (node.unfinished or self._common.frozen):
                 changed[name] = structs.replace(decisions[name], pick=structs.replace(pick, outcome="blocked"))
@@ -124,7 +124,7 @@ class Admission:
     # --- before the batches -------------------------------------------------------------------------------------------
 
     def _reserve_rest(self, in_flight: set[str]) -> Iterator[tuple[str, Claim | None]]:
-        """The rest of domains that were written in part, each with its claim if there is room for it (BUD-7)."""
+        """Yield the remaining nodes of partly claimed domains, each with a new claim, or None without room (BUD-7)."""
         self._serve_rivals(Precedence.REST_OF_DOMAIN)
         if self._common.hold is not None:
             return
@@ -157,7 +157,7 @@ class Admission:
                 yield from (node for node in unclaimed if self._site(node) and not self._is_unread(node))
 
     def _serve_rivals(self, precedence: Precedence) -> None:
-        """Set aside the room of all who come before this NodeWright at this step."""
+        """Reserve room for the other NodeWrights' demands that rank ahead of this NodeWright at this precedence."""
         own = (precedence, sort_key(self._snapshot.cr))
         while self._rivals and self._rivals[0][0] < own:
             (_, (_, cr)), want = self._rivals.pop(0)
@@ -166,7 +166,7 @@ class Admission:
     # --- picking ------------------------------------------------------------------------------------------------------
 
     def _sort(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
-        """Queue the candidates. Returns those that are decided one by one instead, nodes with failed writes last."""
+        """Queue the candidates, and return those that need an individual decision. Nodes with failed writes go last."""
         budgets, facts = self._budgets, self._facts
         refused = frozenset().union(*(batch.refused for batch in batches.values()))
         late = {name for name in refused & facts.keys() if not budgets.queue.whole_domains(self._site(facts[name]))}
@@ -185,7 +185,7 @@ class Admission:
         return sorted(apart, key=lambda each: (each[0].name in late, each[0].preference))
 
     def _ordered(self) -> list[Waiting]:
-        """The groups of open domains, then those of domains that have begun, then the others; each by name (BUD-5)."""
+        """Return the waiting groups in order: open domains, started domains, then the rest, each by name (BUD-5)."""
         return sorted(self._budgets.queue.groups, key=self._ranks().__getitem__)
 
     def _ranks(self) -> dict[Waiting, int]:
@@ -201,7 +201,7 @@ class Admission:
     def _pick_groups(
         self, groups: Sequence[Waiting], batches: Mapping[str, Batch], held: Mapping[Place, Reason]
     ) -> None:
-        """Pick in order while batches and policies allow. Groups of the same rank and domains merge by preference."""
+        """Select nodes in order while batches and policies allow it. Ties between groups go by node preference."""
         if all(batch.shut is not None for batch in batches.values()):
             return
         heap = [(self._key(each, 0, batches), number, 0) for number, each in enumerate(groups)]
@@ -225,7 +225,7 @@ class Admission:
         return is_late, self._rank[each], each.names, first.preference
 
     def _pick_domain(self, each: Waiting, batches: Mapping[str, Batch], held: Mapping[Place, Reason]) -> bool:
-        """Pick all nodes of the group or none (BUD-6). Returns False if later groups must wait for this one."""
+        """Select all nodes of the group or none (BUD-6). Return False if later groups must wait for this one."""
         reason = _first(held, each.domains)
         if reason is not None and reason is not _UNSETTLED:
             return True
@@ -244,7 +244,7 @@ class Admission:
         return True
 
     def _pick_one(self, node: NodeFacts, batch: Batch, lane: Group | None = None) -> bool:
-        """Pick the node if its batch and its policies allow it."""
+        """Select the node if its batch and its policies allow it."""
         if node.name in batch.picks or node.name in self._rest or batch.rejects([node]) is not None:
             return False
         site = self._site(node)
@@ -266,7 +266,7 @@ class Admission:
                 self._claims[node.name] = claim
 
     def _without_need_of_room(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
-        """The queued nodes that are unavailable already. They may start although the nodes before them wait (BUD-4)."""
+        """Return the queued nodes that are already unavailable. They need no room, so they skip the queue (BUD-4)."""
         down = set[str]().union(*(each.unavailable for each in self._ledger.accounts.values()))
         found = []
         for batch in batches.values():
@@ -277,7 +277,7 @@ class Admission:
         return sorted(found, key=lambda each: each[0].preference)
 
     def _held_domains(self) -> dict[Place, Reason]:
-        """The `together` domains that wait for one of their nodes."""
+        """Return the `together` domains that cannot start because one of their nodes is held, with its reason."""
         if not any(each.topology and each.topology.together for each in self._ledger.accounts.values()):
             return {}
         holds = {
@@ -304,7 +304,7 @@ class Admission:
         batches: Mapping[str, Batch],
         held: Mapping[Place, Reason],
     ) -> None:
-        """Give the batches the reasons of the nodes that still wait, and record which of them want room."""
+        """Record in each batch why its remaining candidates wait, and collect the demand for room."""
         wanted: dict[str, list[Group]] = {name: [] for name in batches}
         asking = {name for name, batch in batches.items() if batch.waits_only_for_its_nodes}
         for each in ordered:
@@ -332,7 +332,7 @@ class Admission:
                 self._wants.append(want)
 
     def _want(self, batch: Batch, groups: Sequence[Group]) -> Want | None:
-        """What the batch asks for: now, or once its claimed nodes have finished."""
+        """Return the room that the batch needs, either now or after its claimed nodes finish."""
         if batch.places is None:
             return Want(Precedence.STARTS, tuple(groups), sys.maxsize)
         is_rolling = batch.shut is None and not batch.was_empty and batch.slots < batch.places
@@ -345,21 +345,21 @@ class Admission:
         after = frozenset(name for name in working if name in self._room.taken or name in self._ledger.claimed)
         return Want(Precedence.STARTS, tuple(groups), batch.places, after) if after else None
 
-    # --- single questions ---------------------------------------------------------------------------------------------
+    # --- helpers ------------------------------------------------------------------------------------------------------
 
     def _site(self, node: NodeFacts) -> Site:
-        """Where the node has to be admitted. A new node needs no admission (WIN-5)."""
+        """Return the policies and domains that must admit the node. A new node needs no admission (WIN-5)."""
         if node.may_be_new and (node.name in self._common.new or (node.is_member and node.pick and node.pick.new)):
             return ()
         return self._budgets.queue.site_of(self._budgets.scope, self._ledger, node)
 
     def _first_available(self, group: Group) -> str:
-        """The node that stands for a group whose nodes start one by one."""
+        """Return the group's first available node, or else its first node. Its denial is reported for the group."""
         down = self._room.unavailable[group.needs[0].policy] if group.needs else ()
         return next((name for name in group.nodes if name not in down), group.nodes[0])
 
     def _is_unread(self, node: NodeFacts) -> bool:
-        """Whether the node may be new, and the list of its pods has yet to tell."""
+        """Whether the node may be new, and its pods, which decide that, have not been listed yet."""
         is_unsure = node.may_be_new and not self._budgets.scope.deleting
         return is_unsure and self._snapshot.objects.workload_pods(node.name) is None
 
@@ -381,7 +381,7 @@ class Admission:
 
 
 def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]], Want]]:
-    """What the other NodeWrights want, in the order in which they are served."""
+    """Return the demands of the other NodeWrights, in the order in which they are served."""
     others = (cr for cr in snapshot.crs if cr.name != snapshot.cr.name and not is_held(cr))
     wants = [
         ((want.precedence, sort_key(cr)), want) for cr in others for want in snapshot.rivals.demands.get(cr.name, ())
@@ -390,7 +390,7 @@ def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]]
 
 
 def _rejected(each: Waiting, batches: Mapping[str, Batch]) -> Reason | None:
-    """Why some batch does not take its part of a `together` domain."""
+    """Return why a batch cannot take its share of a `together` domain, or None if all batches can."""
     return next(filter(None, (batches[name].rejects(part, whole=True) for name, part in each.parts.items())), None)
 
 

@@ -1,4 +1,4 @@
-"""The life of a claim: who has one without asking, who shares one, and when it ends (BUD-2, BUD-7, BUD-10)."""
+"""Decides which nodes need a claim, which already have or share one, and when a claim ends (BUD-2, BUD-7, BUD-10)."""
 
 from collections.abc import Container, Iterator
 
@@ -18,12 +18,12 @@ from nodewright.model.snapshot import Snapshot
 
 
 def needs_claim(scope: Scope, node: NodeFacts) -> bool:
-    """Whether the node's work takes a cordon (BUD-1). That includes a `post-interrupt` whose cordon is gone."""
+    """Whether the node's work needs a cordon (BUD-1). That includes a `post-interrupt` whose cordon is gone."""
     return node.cordon_begun or is_disruptive(scope, node)
 
 
 def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
-    """The claim of a node that is admitted now."""
+    """Return the claim for a node that is admitted now."""
     entry = ledger.entries[name]
     topologies = (ledger.accounts[place.policy].topology for place in entry.site)
     keys = sorted({each.key for each in topologies if each is not None} & entry.labels.keys())
@@ -31,7 +31,7 @@ def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
 
 
 def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
-    """Whether a node in progress without a claim was at work before its policies came."""
+    """Whether an unclaimed node counts as claimed: it is already disrupted, or its pick predates its policies."""
     if node.own_cordon or has_begun_disruption(scope, node):
         return True
     created = (ledger.accounts[place.policy].policy.created for place in ledger.entries[node.name].site)
@@ -39,14 +39,14 @@ def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
 
 
 def claimed_from_here_on(ledger: Ledger, snapshot: Snapshot) -> frozenset[str]:
-    """The nodes that this NodeWright or a later one has claimed. They must not wait for room again."""
+    """Return the nodes that this NodeWright or a later one has claimed. They must not wait for room again."""
     own = sort_key(snapshot.cr)
     later = {cr.name for cr in snapshot.crs if sort_key(cr) >= own}
     return frozenset(name for name in ledger.claimed if not later.isdisjoint(ledger.entries[name].claimants))
 
 
 def rest_of_domains(ledger: Ledger, cr: str, in_flight: Container[str]) -> Iterator[tuple[str, Claim]]:
-    """The nodes of `together` domains of which only a part was written, each with the claim of that part."""
+    """Yield the remaining nodes of partly claimed `together` domains, each with the claim of the nodes before it."""
     for account in ledger.accounts.values():
         if account.topology is None or not account.topology.together:
             continue
@@ -66,7 +66,7 @@ def rest_of_domains(ledger: Ledger, cr: str, in_flight: Container[str]) -> Itera
 
 
 def without_ended_claim(scope: Scope, mode: Mode, node: NodeFacts, decision: Decision) -> Decision:
-    """The decision, less a claim that ends with this patch: the cordon is released, or is no longer needed."""
+    """Return the decision without its claim if this patch releases the cordon, or if no cordon is needed any more."""
     pick = decision.pick or node.pick
     if pick is None or pick.claim is None or not node.involved or decision.gives_back:
         return decision

@@ -1,6 +1,6 @@
-"""Which nodes are unavailable and which domains are open, under each MaintenancePolicy (BUD-2, BUD-3, BUD-5).
+"""Tracks the unavailable nodes and open domains of each MaintenancePolicy (BUD-2, BUD-3, BUD-5).
 
-The ledger follows from the Nodes alone. `refresh` reads only those that changed.
+The ledger is derived only from Node objects. `refresh` reads only the Nodes that changed.
 """
 
 from collections import Counter
@@ -25,7 +25,7 @@ from nodewright.model.pick import Pick
 from nodewright.model.snapshot import PlanSettings
 
 _OWN_DOMAIN: Final = "node/"
-"""The prefix of the domain of a node without the topology label. No label value has a slash."""
+"""A node without the topology label is its own domain, named with this prefix. Label values cannot contain a slash."""
 
 
 class Entry(msgspec.Struct, frozen=True, eq=False):
@@ -34,7 +34,7 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
     node: Node
     site: Site = ()
     labels: Mapping[str, str] = {}
-    """The values that decide its domains: those of its claim, else its labels."""
+    """The labels that determine its domains. Values recorded in its claim override the current ones."""
     picks: Mapping[str, Pick] = {}
     claimants: tuple[str, ...] = ()
     is_new: bool = False
@@ -46,13 +46,13 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_in_progress(self) -> bool:
-        """Whether a NodeWright with a claim works on the node, so that its room comes back by itself."""
+        """Whether a NodeWright with a claim is in progress on the node, so the node should become available again."""
         shown = self.node.metadata.annotations
         return any(shown.get(keys.status_key(cr)) == Status.IN_PROGRESS for cr in self.claimants)
 
     @property
     def last_activity(self) -> float:
-        """The last time at which the Node shows work under a claim: its pick, its admission or its failure."""
+        """The time of the last recorded activity: the node's pick, its claim, or a change of its conditions."""
         picks = [self.picks[cr] for cr in self.claimants if cr in self.picks]
         times: list[str | None] = [each.time for each in picks]
         times += [each.claim.time for each in picks if each.claim]
@@ -63,7 +63,7 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
 
 class Account:
-    """The nodes of one policy, without new ones."""
+    """The nodes and domains of one policy. New nodes are not counted."""
 
     def __init__(self, policy: Maintenance) -> None:
         self.policy = policy
@@ -74,7 +74,7 @@ class Account:
         self.open: dict[str, set[str]] = {}
         """The open domains, each with the nodes that keep it open."""
         self.begun = Counter[tuple[str, int, str]]()
-        """Picks by NodeWright, rollout and domain."""
+        """The number of picks, by NodeWright, rollout and domain."""
 
     @property
     def limit(self) -> int | None:
@@ -119,7 +119,7 @@ class Ledger:
         self._inputs: tuple[tuple[Maintenance, ...], frozenset[str]] = ((), frozenset())
         self._position: tuple[Journal, int] | None = None
         self.accounts: dict[str, Account] = {}
-        """By policy name. It is another object whenever a policy has changed."""
+        """The accounts by policy name. The dict is replaced whenever a policy changes."""
         self.entries: dict[str, Entry] = {}
         self.claimed: set[str] = set()
 
@@ -162,7 +162,7 @@ class Ledger:
                 claimants.append(cr)
                 labels = _as_claimed(labels, found.claim.domains)
             elif meta.annotations.get(keys.cordon_key(cr)) == "true" and not is_new:
-                claimants.append(cr)  # it was at work before the policy came
+                claimants.append(cr)  # it was in progress before the policy was created
         site = tuple(Place(each.policy.name, each.domain_of(meta.name, labels)) for each in accounts)
         return Entry(node, site, labels, picks, tuple(claimants), is_new and not claimants)
 
@@ -174,7 +174,7 @@ class Ledger:
 
 
 def shown_domains(domains: Iterable[str]) -> list[str]:
-    """The names of domains as users see them, sorted. A node without the label gives its own name."""
+    """Return the sorted domain names to show to users. A node without the topology label appears by its name."""
     return sorted(domain.removeprefix(_OWN_DOMAIN) for domain in domains)
 
 

@@ -1,4 +1,4 @@
-"""The nodes that one NodeWright could start, in the groups that are admitted as one (BUD-5, BUD-6).
+"""Sorts the nodes that one NodeWright could start into groups for admission (BUD-5, BUD-6).
 
 The groups are kept between reconciles, and only those whose nodes changed are built again.
 """
@@ -26,11 +26,11 @@ class Lane(NamedTuple):
 
 
 class Waiting(msgspec.Struct, frozen=True, eq=False):
-    """A group, with what its batches and its order depend on."""
+    """A queued group, with the data needed to sort it and to add it to batches."""
 
     group: Group
     parts: Mapping[str, tuple[NodeFacts, ...]]
-    """Its nodes by compartment and preference."""
+    """Its nodes by compartment, sorted by preference."""
     domains: tuple[Place, ...]
     """Its places under policies that have a topology."""
     names: tuple[str, ...]
@@ -60,7 +60,7 @@ class Queue:
             self._clear()
 
     def site_of(self, scope: Scope, ledger: Ledger, node: NodeFacts) -> Site:
-        """Where the node has to be admitted: nowhere, unless its remaining work is disruptive (BUD-1)."""
+        """Return the policies and domains that must admit the node; none if no disruptive work is left (BUD-1)."""
         kept = self._sites.get(node.name)
         if kept is None or kept[0] is not node:
             site = ledger.entries[node.name].site
@@ -68,11 +68,11 @@ class Queue:
         return kept[1]
 
     def whole_domains(self, site: Site) -> list[Place]:
-        """The places of a site whose policy has `together`."""
+        """Return the site's places whose policy sets `topology.together`."""
         return [place for place in site if (topology := self._accounts[place.policy].topology) and topology.together]
 
     def update(self, scope: Scope, ledger: Ledger, nodes: dict[str, AbstractSet[NodeFacts]]) -> None:
-        """Make the queue hold these nodes, given by compartment."""
+        """Replace the queued nodes with `nodes`, which is keyed by compartment."""
         changed, lanes = set[Lane](), set(self._lanes)
         for compartment, before in self._nodes.items():
             gone = before - nodes.get(compartment, frozenset())

@@ -1,4 +1,4 @@
-"""The room that is left under each policy while one reconcile admits nodes (BUD-4, BUD-5, BUD-9, BUD-13)."""
+"""Tracks the remaining capacity of each policy while one reconcile admits nodes (BUD-4, BUD-5, BUD-9, BUD-13)."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable
@@ -10,19 +10,19 @@ from nodewright.model.reason import Code
 
 
 class Denial(NamedTuple):
-    """A policy that does not admit a group, and the limit that is in the way."""
+    """A policy that does not admit a group, and the code of the limit that it would exceed."""
 
     code: Code
     policy: str
 
 
 def single(name: str, site: Site) -> Group:
-    """The group of one node."""
+    """Return a group with only this node."""
     return Group((name,), tuple(Need(policy, frozenset([name]), frozenset([domain])) for policy, domain in site))
 
 
 class Room:
-    """The ledger, plus the claims that no Node shows yet and the room that goes to other NodeWrights first."""
+    """The ledger, plus the claims that are not stored yet and the room reserved for other NodeWrights."""
 
     def __init__(self, ledger: Ledger, pending: Iterable[str]) -> None:
         self._ledger = ledger
@@ -31,9 +31,9 @@ class Room:
         self.open = {name: set(account.open) for name, account in ledger.accounts.items()}
         self.taken: set[str] = set()
         self.kept = Counter[str]()
-        """By policy, the room that is kept for the first waiting group."""
+        """By policy, the room reserved for the first waiting group."""
         self.ahead: defaultdict[str, set[str]] = defaultdict(set)
-        """By policy, the other NodeWrights that take or keep some of its room."""
+        """By policy, the other NodeWrights that use or reserve some of its room."""
         self.take(name for name in pending if name in ledger.entries)
 
     def take(self, names: Iterable[str]) -> None:
@@ -46,7 +46,7 @@ class Room:
                     self.open[policy].add(domain)
 
     def denial(self, group: Group, *, one: str | None = None) -> Denial | None:
-        """Why the group, or the node `one` of it, cannot be admitted now."""
+        """Return why the group cannot be admitted now, or None. With `one`, only that node of the group needs room."""
         exhausted = None
         for policy, nodes, domains in group.needs:
             account, limit = self._ledger.accounts[policy], self._limits[policy]
@@ -63,7 +63,7 @@ class Room:
         return exhausted
 
     def never_fits(self, group: Group) -> str | None:
-        """The policy whose limits a whole domain exceeds, whatever other nodes do (BUD-6)."""
+        """Return the policy whose limits the group exceeds on its own, or None (BUD-6)."""
         for policy, nodes, domains in group.needs:
             limit, topology = self._limits[policy], self._ledger.accounts[policy].topology
             if limit and len(nodes) > limit and not nodes <= self.unavailable[policy]:
@@ -73,7 +73,7 @@ class Room:
         return None
 
     def keep_for(self, group: Group) -> None:
-        """Keep room for a denied domain, if it is the first and will fit once the nodes in progress finish."""
+        """Reserve room for the first denied domain, if it will fit once the nodes in progress finish."""
         if any(self.kept[need.policy] for need in group.needs):
             return
         denial = self.denial(group)
@@ -83,7 +83,7 @@ class Room:
             self.kept.update({need.policy: len(need.nodes - self.unavailable[need.policy]) for need in group.needs})
 
     def serve(self, cr: str, want: Want) -> None:
-        """Set aside what another NodeWright would admit now."""
+        """Reserve room for the nodes that another NodeWright would admit now."""
         entries, left = self._ledger.entries, want.most
         if any(name in self.taken or (name in entries and cr in entries[name].claimants) for name in want.after):
             return

@@ -1,4 +1,4 @@
-"""Words for a denial: a stable reason for each node, and the details for the conditions (BUD-6, BUD-12, BUD-13)."""
+"""Describes a policy's denial: a stable reason for nodes, and details for conditions (BUD-6, BUD-12, BUD-13)."""
 
 from collections.abc import Collection, Iterable
 from typing import Final
@@ -13,7 +13,7 @@ _NAMES_SHOWN: Final = 10
 
 
 def reason_for(denial: Denial, account: Account) -> Reason:
-    """Why a node waits. It names no other node, since each change of the text plans every waiting node again."""
+    """Return why a node waits. The text names no other node, because a change to it replans every waiting node."""
     policy, command = f"MaintenancePolicy {denial.policy}", f"kubectl describe maintenancepolicy {denial.policy}"
     if account.policy.spec is None:
         errors = "; ".join(map(str, account.policy.faults[:3]))
@@ -31,7 +31,7 @@ def reason_for(denial: Denial, account: Account) -> Reason:
 
 
 def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection[str]) -> Shortage:
-    """Who uses the room. `claiming` are the nodes whose claim no Node shows yet."""
+    """Describe which nodes use up the policy's limit. `claiming` are the nodes whose claim is not stored yet."""
     account = ledger.accounts[denial.policy]
     text = reason_for(denial, account).text
     if account.policy.spec is None:
@@ -54,7 +54,7 @@ def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection
 
 
 def too_large(policy: str, domains: Iterable[str], limit: str) -> Shortage:
-    """The domains that can never start together, and the limit that they exceed."""
+    """Describe the domains that can never start together, and the limit that they exceed."""
     text = (
         f"MaintenancePolicy {policy} skips domain {listed(shown_domains(domains))}: starting together exceeds {limit}"
     )
@@ -62,6 +62,6 @@ def too_large(policy: str, domains: Iterable[str], limit: str) -> Shortage:
 
 
 def listed(names: Collection[str]) -> str:
-    """The first names in order, and how many more there are."""
+    """Join the first ten names in sorted order, and add the number of the others."""
     more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
     return ", ".join(sorted(names)[:_NAMES_SHOWN]) + more

@@ -1,1 +1,1 @@
-"""What the engine keeps between reconciles. The steps compute the results; losing them only costs time."""
+"""Caches results between reconciles. All of them can be recomputed, so losing them only costs time."""

@@ -11,7 +11,7 @@ from nodewright.model.snapshot import Snapshot
 
 
 class NodeConfigMaps:
-    """`names` has all of them. Those in `unclaimed` may belong to no selected node; all others belong to one."""
+    """The `names` of all metadata ConfigMaps. Only those in `unclaimed` might not belong to a selected node."""
 
     def __init__(self) -> None:
         self.foreign = NOTHING_FOREIGN
@@ -19,12 +19,12 @@ class NodeConfigMaps:
         self.unclaimed: set[str] = set()
 
     def are_all_in(self, claimed: AbstractSet[str]) -> bool:
-        """Whether each belongs to a selected node. `claimed` has the ConfigMap names of the selected nodes."""
+        """Whether every ConfigMap is in `claimed`, the ConfigMap names of the selected nodes."""
         self.unclaimed = {name for name in self.unclaimed if name in self.names and name not in claimed}
         return not self.unclaimed
 
     def refresh(self, scope: Scope, snapshot: Snapshot, changes: Changes | None) -> AbstractSet[str]:
-        """Follow `changes`, or without them list all ConfigMaps. Returns the names of those that have disappeared."""
+        """Apply `changes`, or list all ConfigMaps if it is None. Return the names of those that have disappeared."""
         if changes is not None:
             news = [c.metadata for c in changes.metadata if c.metadata.labels.get(keys.NODE_META_LABEL) == scope.name]
             if all(owner_uid(each) == scope.uid and each.name not in self.foreign.held for each in news):

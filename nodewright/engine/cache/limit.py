@@ -1,4 +1,4 @@
-"""The one limit on the work of a reconcile, which is synchronous and shares the event loop with leases and probes."""
+"""Limits the work of one reconcile, because it is synchronous and shares the event loop with leases and probes."""
 
 import heapq
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""The facts of one NodeWright's nodes, kept until the Node, its Jobs or its pods are other objects.
+"""Caches the facts of one NodeWright's nodes until the Node, its Jobs or its pods change.
 
 `refresh` finds the stale nodes. The caller evaluates those that `stale` yields and stores the results.
 """

@@ -127,7 +127,7 @@ class OutcomeCache:
     def _follow_decisions(self, decisions: Decisions, expired: AbstractSet[str]) -> list[str]:
         """The other nodes whose decision changed.
 
-        When a batch begins or ends, thousands of nodes keep waiting for a new reason. These only get that reason.
+        When a batch begins or ends, thousands of nodes keep waiting for a new reason. Only their reason is updated.
         """
         changed, outcomes = list[str](), self.current
         old = new = None

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 class NodeMemo(Generic[T]):
-    """Memoizes a function of a NodeWright, a node and one more input, until one of the three is another object."""
+    """Memoizes a function of a NodeWright, a node and one more input, and compares all three by identity."""
 
     def __init__(self) -> None:
         self._results: defaultdict[str, dict[str, tuple[object, object, Node, str, T]]] = defaultdict(dict)
@@ -26,7 +26,7 @@ class NodeMemo(Generic[T]):
         return sum(map(len, self._results.values()))
 
     def get(self, cr: CR, other: Any, node: Node, function: Callable[[CR, Any, Node], T]) -> T:
-        """The result of `function(cr, other, node)`. A NodeWright counts as the same while its UID and spec are."""
+        """Return `function(cr, other, node)`. A NodeWright counts as unchanged while its UID and spec are the same."""
         results = self._results[cr.meta.name]
         spec, kept = cr.spec or cr.legible, results.get(node.metadata.name)
         if kept is None or kept[0] is not spec or kept[1] is not other or kept[2] is not node or kept[3] != cr.meta.uid:
@@ -84,7 +84,7 @@ class EngineCache:
         return self._reported.setdefault((cr.name, cr.meta.uid), set())
 
     def forget(self, name: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Drop the cached data of a deleted NodeWright."""
         self._nodes.pop(name, None)
         self._turns.pop(name, None)
         self._reported = {key: events for key, events in self._reported.items() if key[0] != name}

@@ -1,4 +1,4 @@
-"""Step 2: may this node start? Each constraint is a function from a `Situation` to a `Hold`, in a file of its own.
+"""Step 2: decide which nodes may start. Each constraint is a function from a `Situation` to a `Hold`, in its own file.
 
 Constraints run in every reconcile and keep no state. `docs/design/engine.md` explains how to add one.
 """
@@ -36,11 +36,11 @@ CONSTRAINTS: Final[list[Constraint]] = [
     busy_nodes.await_pods,
     hooks.hold,
 ]
-"""In order: of two constraints that hold the same node, the earlier one gives the reason."""
+"""The constraints in order. If several hold the same node, the node reports the first one's reason."""
 
 
 def apply_constraints(situation: Situation) -> Holds:
-    """Ask every constraint, and combine their holds."""
+    """Run every constraint, and combine their holds."""
     for constraint in CONSTRAINTS:
         if (hold := constraint(situation)) is not None:
             situation = replace(situation, holds=situation.holds.plus(hold, situation.facts))

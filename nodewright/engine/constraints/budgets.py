@@ -1,6 +1,6 @@
-"""The conditions of nodes that a MaintenancePolicy does not admit (BUD-6, BUD-12).
+"""Builds the conditions that report nodes waiting for a MaintenancePolicy's budget (BUD-6, BUD-12).
 
-The nodes themselves are admitted while the batches are formed (`engine/budgets`), since domains decide their order.
+`engine/budgets` admits the nodes while the batches are formed, because domains determine their order.
 """
 
 from collections.abc import Sequence
@@ -17,7 +17,7 @@ STALLS_AFTER: Final = 3600.0
 
 
 def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: float) -> Holds:
-    """The holds, plus a `Waiting` for each code in use and a `Stalled` where no room comes back by itself."""
+    """Add a `Waiting` condition for each shortage code, and `Stalled` for shortages that need user action."""
     if not shortages:
         return holds
     conditions, deadlines = list(holds.conditions), list(holds.deadlines)
@@ -37,7 +37,7 @@ def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: flo
 
 
 def _waits_since(cr: CR, now: float) -> float:
-    """Since when the published condition `Waiting` is True. A node that was down before has not stalled it yet."""
+    """Return when the NodeWright began to wait for a budget. Earlier downtime does not count towards `Stalled`."""
     published = cr.published.get("conditions")
     for each in published if isinstance(published, Sequence) else ():
         if isinstance(each, dict) and (each.get("type"), each.get("status")) == ("Waiting", "True"):

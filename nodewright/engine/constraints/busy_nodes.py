@@ -1,7 +1,7 @@
 """With `busyNodes: Defer`, nodes with protected pods let other nodes go first (WRK-4 to WRK-8).
 
-`hold` defers the nodes that are known to be busy. `await_pods` comes later among the constraints, when it is clear
-which nodes are next, and starts none of them before their pods are known.
+`hold` defers the nodes that are known to be busy. `await_pods` runs later, once the next candidates are known, and
+holds them until their pods are listed.
 """
 
 import heapq
@@ -21,10 +21,10 @@ from nodewright.model.times import rfc3339
 from nodewright.words import counted, shortened
 
 MOST_WATCHED: Final = 50
-"""So many deferred nodes have their pods watched. The pods of the others are only listed."""
+"""The maximum number of deferred nodes whose pods are watched. The pods of the others are only listed."""
 _SHOWN: Final = 10
 _READ_AHEAD: Final = 4
-"""One further candidate is listed for this many deferred nodes, so that a busy fleet is not searched one by one."""
+"""List the pods of one extra candidate per this many deferred nodes, so a busy fleet is not searched node by node."""
 _LISTING: Final = Reason(Code.EVALUATION, "waiting for the pod lists of the next nodes", "the pods are listed")
 
 
@@ -41,7 +41,7 @@ class _Found:
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Defer busy nodes, and give back those that became busy just before their cordon."""
+    """Defer busy nodes. A node that became busy just before its cordon is removed from its batch."""
     spec = situation.scope.spec
     if not defers(spec) or situation.holds.stopped:
         return None

@@ -1,4 +1,4 @@
-"""Only new nodes start while the rollout is halted or waits for an approval (HLT-6, HLT-7, HLT-9)."""
+"""Holds nodes while the rollout is halted or needs an approval. New nodes are exempt (HLT-6, HLT-7, HLT-9)."""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -102,7 +102,7 @@ def _approval(situation: Situation, review: Review) -> Reason:
 
 
 def _under_check(situation: Situation) -> Iterator[HoldCondition]:
-    """Yield a `Waiting` for the nodes that are verifying, for those that soak, and for those without a result."""
+    """Yield one `Waiting` condition each for the nodes that are verifying, soaking, or without a check result."""
     groups = defaultdict[Code, list[str]](list)
     for name, node in situation.facts.items():
         if node.awaits_health and node.health is not None and node.health.is_checked:

@@ -1,6 +1,6 @@
-"""A node is picked only after its `BeforeBatch` and `BeforeNode` hooks have allowed it (HOK-3, HOK-5, HOK-7).
+"""Holds a node until its `BeforeBatch` and `BeforeNode` hooks allow it to join a batch (HOK-3, HOK-5, HOK-7).
 
-`hold` is the last constraint: only nodes that would start now are asked about.
+`hold` is the last constraint, so hooks are called only for nodes that would otherwise start now.
 """
 
 from collections import defaultdict
@@ -26,20 +26,20 @@ _PENDING: Final = Reason(Code.HOOK_PENDING, "waiting for hooks to allow the next
 
 
 class _Refusal(NamedTuple):
-    """A reply that does not allow."""
+    """A hook's denial, or its failure to give a decision."""
 
     reason: Reason
     since: float
 
 
 def hold_refused(situation: Situation) -> Hold | None:
-    """Hold the refused nodes before other constraints prepare candidates, so that those prepare the next nodes."""
+    """Hold the nodes that a hook did not allow, so that later constraints, such as pulls, prepare other nodes."""
     asking = _begin(situation)
     return None if asking is None else Hold(nodes=asking.held)
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes that a hook has not allowed, and ask for the calls that are needed."""
+    """Hold the nodes that a hook has not allowed, and request the hook calls that are needed."""
     if (asking := _begin(situation)) is None:
         return None
     while asking.hold_candidates():  # the batches replace held nodes with others, which need replies too
@@ -77,7 +77,7 @@ class _Asking:
         self._repeated: list[HookCall] = []
 
     def keep_refusals(self) -> None:
-        """Hold the nodes that a hook has refused, and keep asking about them while other nodes go ahead."""
+        """Hold the nodes that a hook did not allow, and keep calling it for them while other nodes go ahead."""
         situation = self._situation
         refusals = (
             (call, reply)
@@ -91,7 +91,7 @@ class _Asking:
                 self._refuse([node], _refusal(call, reply))
 
     def hold_candidates(self) -> bool:
-        """Hold the nodes that would be picked without the consent of every hook; return whether there were any."""
+        """Hold the next candidates that some hook has not allowed yet. Return whether there were any."""
         situation, before = self._situation, len(self.held)
         assert situation.form is not None
         decided = situation.form(situation.holds.plus(Hold(nodes=self.held), situation.facts))
@@ -119,17 +119,17 @@ class _Asking:
                     return
             if any(reply is None for _, reply in replies):
                 unanswered.update(asked)
-            else:  # a node with a refusal is held already, so each reply here allows
+            else:  # denied nodes are already held, so every response here is an approval
                 calls = ((name, self._call(When.BEFORE_NODE, name, picks[name])) for name in asked)
                 unanswered.update(name for name, each in calls if any(reply is None for _, reply in each))
         if unanswered:
-            # A batch waits for its last reply (ROL-10), and other nodes must not take its places meanwhile.
+            # A batch waits for its last response (ROL-10), and other nodes must not take its slots meanwhile.
             ahead = set() if is_whole else picks.keys() - unanswered
             waiting = (node.name for node in everyone if node.name not in ahead and self._waits(node))
             self.held = dict.fromkeys(waiting, _PENDING) | self.held
 
     def _call(self, when: When, node: str, pick: Pick) -> list[tuple[HookCall, HookReply | None]]:
-        """Ask the hooks of one kind; return each call with its reply so far."""
+        """Request a call to each hook of one kind. Return each call with its latest response, or None."""
         occasion = "" if node else f"{pick.rollout}/{pick.compartment}/{pick.batch}"
         revision = self._situation.revision
         hooks = (hook for hook in self._hooks if hook.when is when)
@@ -142,7 +142,7 @@ class _Asking:
             self.held[node.name] = self.refused.setdefault(node.name, refusal).reason
 
     def _waits(self, node: NodeFacts) -> bool:
-        """Whether the node needs the hooks' consent: it has work, has no place in a batch yet, and is not new."""
+        """Whether the hooks must allow the node: it has work left, is not in a batch yet, and is not new."""
         situation = self._situation
         if node.outcome is not None or node.is_member or is_at_work(node):
             return False
@@ -179,7 +179,7 @@ def _conditions(refused: dict[str, _Refusal], overdue: set[_Refusal]) -> Iterato
 
 
 def _summary(refused: dict[str, _Refusal]) -> str:
-    """Each reply with the nodes that it holds, the most frequent first. `cli/cluster/hook_replies` reads this back."""
+    """List each response with the nodes that it holds, most frequent first. `cli/cluster/hook_replies` parses this."""
     nodes = defaultdict[str, list[str]](list)
     for name in sorted(refused):
         nodes[refused[name].reason.text].append(name)

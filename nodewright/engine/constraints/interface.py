@@ -1,4 +1,4 @@
-"""What a constraint is given, and what it returns."""
+"""The input and output types of a constraint."""
 
 from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -22,15 +22,15 @@ from nodewright.model.snapshot import Snapshot
 class HoldCondition(NamedTuple):
     """A condition of the NodeWright that is True while a hold lasts. Use the type `Waiting` for a new one.
 
-    The reason of a `Waiting` is a `Code`. The one that most nodes show is published, and none if no node shows it.
-    Of any other type, such as `Stalled` or `RolloutStopped`, the earliest constraint's is published.
+    The reason of a `Waiting` condition is a `Code`. Only the condition whose code the most nodes report is published,
+    and none if no node reports one. For other types, such as `Stalled`, the first constraint's condition is published.
     """
 
     type: str
     reason: str
     message: str
     when_idle: bool = False
-    """For `Stalled`: only while no node is in progress and every waiting node shows this reason."""
+    """For `Stalled`: publish it only while no node is in progress and every waiting node reports this reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +40,10 @@ class Hold:
     everywhere: Reason | None = None
     nodes: Mapping[str, Reason] = field(default_factory=dict)
     stops_work: bool = False
-    """Held nodes that are in progress finish their running Jobs and start no next stage. By default they continue."""
+    """If set, held nodes in progress finish their running Jobs but start no new stage. By default they continue."""
     condition: HoldCondition | None = None
     ask_again_at: float | None = None
-    """When the hold may change although nothing in the cluster does, in seconds since the epoch."""
+    """When to evaluate the constraint again even if the cluster has not changed, in seconds since the epoch."""
     conditions: tuple[HoldCondition, ...] = ()
     """Further conditions, such as a `Waiting` for each code in use and a `Stalled`."""
     give_back: Mapping[str, Reason] = field(default_factory=dict)
@@ -62,7 +62,7 @@ class Holds:
     everywhere: Reason | None = None
     """Why no node starts."""
     stopped: bool = False
-    """No node in progress continues either."""
+    """Nodes in progress are stopped too."""
     nodes: Mapping[str, Reason] = field(default_factory=dict)
     """The nodes that neither start nor continue."""
     conditions: tuple[HoldCondition, ...] = ()
@@ -74,7 +74,7 @@ class Holds:
     deferrals: Deferrals = field(default_factory=Deferrals)
 
     def plus(self, hold: Hold, facts: Mapping[str, NodeFacts]) -> "Holds":
-        """These holds and a later one. Earlier reasons take precedence."""
+        """Return these holds combined with a later one. Earlier reasons take precedence."""
         stops_all = hold.stops_work and hold.everywhere is not None
         nodes = hold.nodes
         if not hold.stops_work and self.everywhere is not None:
@@ -100,7 +100,7 @@ class Holds:
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """What a constraint decides by. `facts` has the selected nodes; `scope.deleting` is set during uninstalls."""
+    """The input of a constraint. `facts` has the selected nodes; `scope.deleting` is set during uninstalls."""
 
     scope: Scope
     snapshot: Snapshot
@@ -109,11 +109,11 @@ class Situation:
     gates: Mapping[str, Gate]
     select: Callable[[Holds], Sequence[NodeFacts]]
     turn: Turn | None = None
-    """The order among NodeWrights; None during a deletion, which waits for no other."""
+    """The order among NodeWrights; None during a deletion, which ignores that order."""
     holds: Holds = field(default_factory=Holds)
     """The holds of the earlier constraints."""
     new: AbstractSet[str] = frozenset()
-    """The nodes that have never served workloads (SAF-3a), without those whose pick says so already."""
+    """The nodes that have never served workloads (SAF-3a), except those whose pick already records that."""
     claimed: AbstractSet[str] = frozenset()
     """The nodes that this NodeWright or a later one has claimed (BUD-10)."""
     revision: str = ""
@@ -123,7 +123,7 @@ class Situation:
     """Forms the batches under given holds, for constraints that need more than `candidates`. None in a deletion."""
 
     def candidates(self) -> Sequence[NodeFacts]:
-        """The nodes that start now unless this constraint or a later one holds them, in the order of preference.
+        """Return the nodes that start now unless this constraint or a later one holds them, by preference.
 
         The batches replace a held candidate with another node. To admit only some, hold all other nodes.
         """

@@ -1,4 +1,4 @@
-"""No node starts while the old operator is at work (MIG-3). A deletion is not held."""
+"""No node starts while the old operator is active (MIG-3). A deletion is not held."""
 
 import msgspec
 

@@ -1,9 +1,9 @@
-"""A node is not picked while its first stage would wait for a Job of another NodeWright (INT-11, ROL-13)."""
+"""Keeps a node out of a batch while its first stage would wait for another NodeWright's Job (INT-11, ROL-13)."""
 
 from nodewright.engine.constraints.interface import Hold, Situation
 from nodewright.engine.disruption.gate import held_from_picks
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes that would only occupy a place in the batch."""
+    """Hold the nodes that would occupy a slot in the batch without making progress."""
     return None if situation.scope.deleting else Hold(nodes=held_from_picks(situation.facts, situation.gates))

@@ -14,7 +14,7 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def reason_of(cr: CR) -> Reason | None:
-    """Why the NodeWright's annotations hold its nodes, if they do."""
+    """Return the reason if the NodeWright is paused or disabled, otherwise None."""
     if is_disabled(cr):
         code, annotation, verb = Code.DISABLED, keys.DISABLE, "enable"
     elif is_paused(cr):

@@ -13,7 +13,7 @@ from nodewright.model.texts import shorten
 from nodewright.model.write_key import job_key
 
 GATHER_SECONDS: Final = 15.0
-"""How long after a pull its batch waits for the pulls of its other nodes. A batch takes no node once it has begun."""
+"""How long a batch waits for its remaining pulls after one finishes. No node can join a batch that has started."""
 _NAMES_SHOWN: Final = 5
 
 
@@ -27,7 +27,7 @@ def hold(situation: Situation) -> Hold | None:
     held = {name: _failed(situation, each) for name, each in pulls.items() if each.failure}
     due = situation.select(before.plus(Hold(nodes=held), situation.facts))
     until = _gathers_until(situation, pulls, due)
-    if due:  # otherwise no node starts anyway, and each keeps the reason for that
+    if due:  # otherwise no node would start anyway, and each keeps its existing reason
         in_line = {name: IN_LINE for name, each in pulls.items() if until is not None or not each.is_done}
         starting = (pulls[node.name] for node in due if node.name in in_line)
         held = in_line | {each.node.name: _pulling(situation, each) for each in starting} | held
@@ -40,12 +40,12 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def _needs_pull(situation: Situation, node: NodeFacts) -> bool:
-    """Pulling first saves nothing on a node that is cordoned already, or has never served (SAF-3a)."""
+    """Whether the node must pull first. That saves no downtime if it is cordoned, in progress or new (SAF-3a)."""
     return node.outcome is None and not (node.own_cordon or is_at_work(node) or node.name in situation.new)
 
 
 def _gathers_until(situation: Situation, pulls: Mapping[str, Pull], due: Sequence[NodeFacts]) -> float | None:
-    """Until when the nodes that have their images wait for the rest of their batch."""
+    """Return the time until which nodes that have their images wait for the rest of their batch, or None."""
     spec, now = situation.scope.spec, situation.now
     has_budget = spec.interruption_budget is not None and spec.interruption_budget.is_set
     if not spec.deployment_policy and (spec.pacing is Pacing.ROLLING or not has_budget):

@@ -34,7 +34,7 @@ class _Closure(NamedTuple):
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes of closed policies, and give back those whose disruptive work has not begun."""
+    """Hold the nodes of closed policies. Nodes whose disruptive work has not begun are removed from their batch."""
     now = situation.now
     policies = [each for each in situation.snapshot.maintenance if not each.calendar.is_trivial]
     if not policies:
@@ -73,7 +73,7 @@ class _Held:
     give_back: dict[str, Reason]
     parked: set[str]
     closing: set[str]
-    """The nodes that are to be given back or parked. Their pods may decide which, also during a pause."""
+    """The nodes that will leave their batch or be parked. Their pods can determine which, even during a pause."""
 
     def add(self, situation: Situation, node: NodeFacts, closure: _Closure) -> None:
         """Decide what the closure means for one node."""
@@ -97,12 +97,12 @@ class _Held:
 
 
 def _knows_protected_pods(situation: Situation) -> bool:
-    """Whether protected pods are known without the node's own pods, which alone show annotations."""
+    """Whether the protected pods are known without listing the node's pods, which `honorPodAnnotation` requires."""
     return not situation.scope.spec.workloads.honor_pod_annotation and situation.snapshot.protected_pods() is not None
 
 
 def _continues(situation: Situation, node: NodeFacts) -> bool:
-    """Whether a node that was stopped half changed may go on (WIN-3). To repeat a failure, it needs an admission."""
+    """Whether a partly changed node may resume outside a window (WIN-3). Retrying a disruptive failure may not."""
     if node.pick is None or not node.is_member or not has_begun_disruption(situation.scope, node):
         return False
     return node.pick.outcome != "erroring" or not is_disruptive(situation.scope, node)
@@ -122,7 +122,7 @@ def _closed_nodes(situation: Situation, policies: Sequence[Maintenance]) -> Iter
 
 
 def _has_stages_left(node: NodeFacts) -> bool:
-    """Health checks and soak wait for no policy (WIN-3)."""
+    """Whether a package has stages left. Health checks and the soak are not subject to windows (WIN-3)."""
     return any(package.progress not in (Progress.COMPLETE, Progress.AWAY) for package in node.packages)
 
 
@@ -167,7 +167,7 @@ def _closure(situation: Situation, policies: Sequence[Maintenance], *, disruptiv
 
 
 def _conditions(closures: Counter[_Closure]) -> Iterator[HoldCondition]:
-    """A `Waiting` for each code in use, and `Stalled` where the windows never meet (WIN-8)."""
+    """Yield a `Waiting` condition for each reason code, and `Stalled` if the windows never overlap (WIN-8)."""
     ranked = sorted(closures, key=lambda each: (-closures[each], each.reason.text))
     for code in (Code.FROZEN, Code.OUTSIDE_WINDOW):
         if texts := list(dict.fromkeys(each.reason.text for each in ranked if each.reason.code is code)):

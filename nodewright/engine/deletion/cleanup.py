@@ -1,4 +1,4 @@
-"""What one node still has of a NodeWright that is being deleted (CHG-11)."""
+"""Finds what must be removed from one node when a NodeWright is deleted (CHG-11)."""
 
 from dataclasses import dataclass
 
@@ -21,7 +21,7 @@ class NodeCleanup:
 
 
 def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node) -> NodeCleanup:
-    """The cleanup of a node. `jobs` are those with the NodeWright's name on it."""
+    """Return the cleanup of a node. `jobs` are the Jobs on the node that have the NodeWright's name label."""
     own, spec = NodeKeys.of(cr.name), cr.spec or cr.legible
     own_jobs = tuple(job for job in jobs if nodewright_uid(job) == cr.meta.uid)
     unfinished = tuple(job for job in own_jobs if not job.finished)

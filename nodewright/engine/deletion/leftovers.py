@@ -47,7 +47,7 @@ class Leavers:
 
 
 def leaving_picks(cache: NodeCache) -> list[Pick]:
-    """The picks that are still on unselected nodes; their order numbers are taken (ROL-14)."""
+    """Return the picks that are still on unselected nodes. Their order numbers must not be reused (ROL-14)."""
     return [
         pick
         for record in cache.unselected.values()

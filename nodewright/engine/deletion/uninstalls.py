@@ -39,7 +39,7 @@ from nodewright.model.write_key import configmap_key
 
 @dataclass(frozen=True, slots=True)
 class Cleaning:
-    """The work beside the uninstalls: nodes to clean, Jobs without a node, and Jobs that are being deleted."""
+    """The work other than uninstalls: nodes to clean, Jobs without a node, and Jobs that are being deleted."""
 
     nodes: tuple[NodePlan, ...]
     homeless: tuple[JobDelete, ...]
@@ -94,7 +94,7 @@ def plan_uninstalls(
 
 
 def _unstoppable(batches: Batches) -> Batches:
-    """A stopped compartment does not hold a deletion, and without a policy it takes one node at a time (CHG-12)."""
+    """Adapt the batches for a deletion: ignore stops, and run one node at a time if the policy is unusable (CHG-12)."""
     states = {
         name: {**state, "shouldStop": False} if isinstance(state, Mapping) else state
         for name, state in batches.before.batch_states.items()

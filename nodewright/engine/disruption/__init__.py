@@ -1,1 +1,1 @@
-"""What must happen to a node before its stages may run: cordon, drain, interrupts."""
+"""Decides what a node's stages must wait for: the cordon, the drain and other interrupts."""

@@ -9,12 +9,12 @@ from nodewright.model.node_state import Stage, State
 
 
 def is_disruptive(scope: Scope, node: NodeFacts) -> bool:
-    """Whether the node's remaining work includes a stage that INT-1 puts behind a cordon."""
+    """Whether the node's remaining work includes a stage that needs a cordon (INT-1)."""
     return any(_is_disruptive(scope, package) for package in node.packages)
 
 
 def has_begun_disruption(scope: Scope, node: NodeFacts) -> bool:
-    """Whether a stage behind the cordon has started: of a package that is not complete, or since the node's pick."""
+    """Whether a stage that needs the cordon has started, for an incomplete package or since the node's pick."""
     if is_unverified(node.health, cordoned=node.own_cordon) or any(_has_begun(scope, each) for each in node.packages):
         return True
     if node.pick is None or node.pick.over:

@@ -1,6 +1,6 @@
 """The annotation `drainEvicted_<cr>`: what a drain has to remember about pods after they are gone.
 
-It is written before the evictions and lasts as long as the cordon, so it survives a restart of the operator. It tells
+It is written before the evictions and lasts as long as the cordon, so it survives a restart of the operator. It shows
 which new pods are replacements that came back to the node (SAF-13), and which volumes a reboot waits for (SAF-14).
 """
 
@@ -53,7 +53,7 @@ class EvictedRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename="cam
 def with_pods(
     record: EvictedRecord, selected: Iterable[WorkloadPod], evicted: Container[str], now: float
 ) -> EvictedRecord:
-    """Note the selected pods, and count the new ones whose controller has already lost a pod on the node."""
+    """Record the selected pods, and count the new ones whose controller has already lost a pod on the node."""
     by_controller: dict[str, list[WorkloadPod]] = defaultdict(list)
     for pod in selected:
         if (owner := pod.controller) is not None:
@@ -89,7 +89,7 @@ def with_volumes(
     pods: Iterable[WorkloadPod],
     inputs: RebootInputs,
 ) -> EvictedRecord | None:
-    """Note the volumes in use that only the selected pods mount; None until the claims have been looked up."""
+    """Record the volumes in use that only the selected pods mount; None until the claims have been looked up."""
     in_use = set(node.status.volumes_in_use)
     leaving = {claim for pod in selected for claim in pod.claims}
     if not in_use or not leaving:
@@ -107,7 +107,7 @@ def with_volumes(
 
 
 def awaited_volumes(record: EvictedRecord, node: Node, now: float) -> tuple[EvictedRecord, tuple[str, ...]]:
-    """Once the pods are gone: the record with the deadline of the wait, and the volumes that are still awaited."""
+    """Return the record with the wait's deadline, and the volumes still to wait for. Call it once the pods are gone."""
     left = tuple(name for name in record.volumes if name in node.status.volumes_in_use)
     if not left:
         return record, ()

@@ -233,7 +233,7 @@ def _has_ended(pod: Pod) -> bool:
 
 
 def held_from_picks(facts: Mapping[str, NodeFacts], gates: Mapping[str, Gate]) -> dict[str, Reason]:
-    """Return the nodes that must not be picked, because work has not begun there and cannot start now (ROL-13)."""
+    """Return the nodes that must not join a batch, because their work has not begun and cannot start now (ROL-13)."""
     return {name: gate.stages for name, gate in gates.items() if gate.stages is not None and not facts[name].involved}
 
 
@@ -252,7 +252,7 @@ def protected_nodes(
 def _labelled_nodes(
     scope: Scope, facts: Mapping[str, NodeFacts], snapshot: Snapshot
 ) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-    """Return the selected nodes, picked or not, whose upcoming drain would wait for protected pods (INT-4).
+    """Return the selected nodes, in a batch or not, whose upcoming drain would wait for protected pods (INT-4).
 
     Returns None until those pods have been listed.
     """

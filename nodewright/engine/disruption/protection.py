@@ -17,13 +17,13 @@ def annotated(pods: Iterable[WorkloadPod]) -> tuple[WorkloadPod, ...]:
 
 
 def defers(spec: NodeWrightSpec) -> bool:
-    """Whether the NodeWright passes over busy nodes, and protects any pod."""
+    """Whether the NodeWright protects pods and has `busyNodes: Defer`."""
     protects = spec.workloads.honor_pod_annotation or not spec.pod_non_interrupt_labels.empty
     return protects and spec.workloads.busy_nodes is BusyNodes.DEFER
 
 
 def hold_start(own: NodeKeys, node: Node, now: float) -> float | None:
-    """Return since when the node is deferred. A time that is unreadable or in the future counts as absent."""
+    """Return when the node was first deferred. A time that is unreadable or in the future counts as absent."""
     text = node.metadata.annotations.get(own.hold_start)
     since = seconds(text) if text else 0.0
     return since if 0 < since <= now else None

@@ -35,7 +35,7 @@ class RuntimeRequired:
     """The runtime-required taint, as seen by one reconcile of `cr`.
 
     `holders` are the NodeWrights with `runtimeRequired` that are neither disabled nor being deleted, and `disabled` are
-    the disabled ones. `mark` is the annotation that records that the operator added the taint. `complete` tells from
+    the disabled ones. `mark` is the annotation that records that the operator added the taint. `complete` reads from
     node state whether a NodeWright is complete on a node. `jobs_at` returns all Jobs on a node, by its label.
     """
 

@@ -1,1 +1,1 @@
-"""Health checks, soak, halt and approval (HLT). The phase that follows without a clock is in `node/health.py`."""
+"""Health checks, soak, halt and approval (HLT). Phase changes that need no clock are in `node/health.py`."""

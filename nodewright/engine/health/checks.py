@@ -21,16 +21,16 @@ _READY: Final = ConditionCheck(type="Ready", status="True")
 
 
 class Verdict(IntEnum):
-    """The result of a check. The highest of a node's results decides."""
+    """The result of a check. A node's overall result is the highest value among its checks."""
 
     PASSES = 0
     PENDING = 1  # its input has not arrived yet
-    UNKNOWN = 2  # its input cannot be had
+    UNKNOWN = 2  # its input is unavailable
     FAILS = 3
 
 
 class Result(NamedTuple):
-    """A verdict, and why it is not a pass. Keep the message stable: each change is a write to the Node."""
+    """A verdict, and why the check did not pass. Keep the message stable: each change is a write to the Node."""
 
     verdict: Verdict
     message: str = ""
@@ -42,7 +42,7 @@ PENDING: Final = Result(Verdict.PENDING)
 
 
 def run_checks(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Result:
-    """Return the worst result; among equals the first, beginning with `Ready`."""
+    """Run all checks, starting with `Ready`, and return the worst result. On a tie, the first one wins."""
     worst = max(_results(health, facts, state, snapshot), key=lambda each: each.verdict)
     return worst._replace(message=shorten(worst.message, _LONGEST_MESSAGE))
 
@@ -117,7 +117,7 @@ def _hook(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot)
     call = _call(check, facts, state, snapshot)
     reply = None if call is None else hooks.reply_to(snapshot.hooks, call)
     if call is None or reply is None:
-        last = state.failure  # all that a new leader or the plugin knows
+        last = state.failure  # a new leader and the plugin have only the stored result
         is_known = last is not None and last.check == check.name
         return Result(Verdict.PENDING, last.message if last and is_known else f"hook {check.hook} has not responded")
     if reply.verdict is hooks.Verdict.ALLOWED:
@@ -128,12 +128,12 @@ def _hook(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot)
 
 
 def hook_calls(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Iterator[hooks.HookCall]:
-    """Yield the calls whose replies the node's checks need."""
+    """Yield the hook calls that the node's checks need."""
     return filter(None, (_call(check, facts, state, snapshot) for check in health.checks))
 
 
 def _call(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> hooks.HookCall | None:
-    """A reply counts only for the current run of the checks, so none from before a reboot or a retry does."""
+    """Return the check's hook call. It is unique to this run of the checks, so older responses do not count."""
     defined = snapshot.cr.spec.hooks if snapshot.cr.spec is not None else ()
     hook = next((each for each in defined if each.name == check.hook), None)
     if hook is None:
@@ -148,7 +148,7 @@ def is_new(facts: NodeFacts) -> bool:
 
 
 def _is_stale(state: NodeHealth, *reported: str | None) -> bool:
-    """Whether all times of a report precede the reboot. One without any time could never pass, so it counts."""
+    """Whether all timestamps of a report precede the reboot. A report without timestamps counts as current."""
     return 0 < max(map(seconds, reported)) < seconds(state.rebooted)
 
 

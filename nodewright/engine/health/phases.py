@@ -1,7 +1,7 @@
-"""Moves nodes through `verifying` and `soaking` by their checks and the clock (HLT-3 to HLT-6, HLT-8, HLT-11).
+"""Moves nodes through `verifying` and `soaking` based on checks and time (HLT-3 to HLT-6, HLT-8, HLT-11).
 
-Every clock is a time in the node's annotation, so a new leader continues where the last one stopped. A deadline is
-only judged together with a current result of the checks.
+Every timer is stored in the node's annotation, so a new leader continues where the last one stopped. A deadline takes
+effect only when the checks have a current result.
 """
 
 import math
@@ -28,7 +28,7 @@ from nodewright.model.times import rfc3339
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """The nodes after their checks."""
+    """The facts of all nodes after their health checks have run."""
 
     facts: Mapping[str, NodeFacts]
     nodes: set[str] = field(default_factory=set)
@@ -90,7 +90,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
 
 
 def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
-    """Record a result. Only the clock that can end the phase runs, so that the other causes no writes."""
+    """Record a result. Only the timer that can end the current phase is updated, which avoids needless writes."""
     if result.verdict is Verdict.PENDING:
         return state
     soaks, fails = state.phase is Phase.SOAKING, result.verdict is Verdict.FAILS
@@ -136,7 +136,7 @@ def _soak(
 
 
 def _stopped(state: NodeHealth) -> NodeHealth:
-    """Stop the clocks. They start from zero when the checks run again."""
+    """Stop the timers. They start from zero when the checks run again."""
     return state.entering(state.phase) if state.is_checked else state
 
 
@@ -166,7 +166,7 @@ def _taint_hint(context: Context, node: NodeFacts, result: Result) -> str:
 
 
 def _stamp(now: float) -> str:
-    """The start of a clock, rounded up to a whole second so that no period is cut short."""
+    """Return the start time of a timer, rounded up to a whole second so that no period is cut short."""
     return rfc3339(math.ceil(now))
 
 

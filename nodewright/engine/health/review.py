@@ -1,4 +1,4 @@
-"""Decides for the whole rollout whether it is halted or needs an approval, and keeps the record (HLT-7 to HLT-9)."""
+"""Decides whether the rollout is halted or needs an approval, and updates its health record (HLT-7 to HLT-9)."""
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
@@ -52,7 +52,7 @@ def has_failed_at(revision: str, node: NodeFacts) -> bool:
 
 
 def _with_failures(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> HealthRecord:
-    """Add new failures. A node counts until it is complete or ignored, so that a retry alone lifts no halt."""
+    """Add new failures. A node counts until it is complete or ignored, so a retry alone does not end a halt."""
     failed, failures = dict(record.failed), record.failures
     for uid, each in record.failed.items():
         node = facts.get(each.name)
@@ -67,7 +67,7 @@ def _with_failures(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> Heal
 
 
 def _forgiven(record: HealthRecord, facts: Mapping[str, NodeFacts], annotations: Mapping[str, str]) -> HealthRecord:
-    """Apply a `resume` once. A node that is replaced after it keeps counting."""
+    """Apply each `resume` once: drop the failures of nodes that are gone. Nodes removed later still count."""
     upto = number_for(record.revision, annotations.get(keys.RESUMED))
     order = f"{upto} {annotations.get(keys.RESUMED_AT, '')[:40]}".rstrip()
     if not upto or order == record.resumed:
@@ -109,7 +109,7 @@ def _unapproved(
         traits, pick = cohort.traits, cohort.traits.pick
         is_open = pick is not None and not (pick.over or pick.outcome or pick.new or pick.returned)
         if pick is not None and is_open and traits.involved and traits.outcome is None and not traits.set_aside:
-            due.discard(pick.compartment)  # its batch is still in progress, and takes no further node
+            due.discard(pick.compartment)  # its batch is still in progress, and accepts no more nodes
     return {
         name: batch
         for cohort in cohorts

@@ -60,8 +60,8 @@ def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, Config
 def with_inherited_config(entry: Entry, inherited: str) -> Entry:
     """The entry with the `config` digest that the first release did not record (SAF-11).
 
-    An entry that has a run and no digest normally ran without a configuration. Beside a ConfigMap of an earlier
-    release, whose digest is `inherited`, it ran with that ConfigMap.
+    An entry that has a run and no digest normally ran without a configuration. If an earlier release wrote the
+    package's ConfigMap, whose digest is `inherited`, the entry ran with that ConfigMap.
     """
     if not inherited or not entry.run or entry.config or entry.config_keys:
         return entry

@@ -1,4 +1,4 @@
-"""The health phase that follows from a node's packages and its stored state, without a clock (HLT-1 to HLT-3)."""
+"""Derives a node's health phase from its packages and its stored state, without a clock (HLT-1 to HLT-3)."""
 
 from collections.abc import Iterable
 
@@ -14,7 +14,7 @@ _STATE_LOST = Failure("state", "the node had failed, and its health annotation w
 
 
 def follow_packages(scope: Scope, node: Node, pick: Pick | None, *, done: bool, begun: bool) -> NodeHealth | None:
-    """Return the node's health state. `done` says that every package is complete; `begun`, that it has entries."""
+    """Return the node's health state. `done`: every package is complete. `begun`: the node has entries."""
     if scope.spec.health is None or scope.deleting:
         return None
     stored = health_of(scope.name, node)

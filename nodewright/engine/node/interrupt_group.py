@@ -131,9 +131,7 @@ def _owed(scope: Scope, package: PackageFacts, stage: Stage) -> list[tuple[str, 
 
 
 def _keeper(name: str, packages: tuple[PackageFacts, ...], jobs: NodeJobs, winner: str, stage: Stage) -> Reason | None:
-    """Return why the Job name is taken: by a failed interrupt, until it is deleted or expires (JOB-8), or a foreign
-    Job.
-    """
+    """Return the reason if a failed interrupt's Job (JOB-8) or a foreign Job already has the name."""
     if any(p.progress is Progress.FAILED and p.view is not None and p.view.name == name for p in packages):
         text = f"the {stage} of {winner} cannot start while Job {name} of a failed interrupt still exists"
         return Reason(Code.JOB_TERMINATING, text, "you delete that Job, or it expires")

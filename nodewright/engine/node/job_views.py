@@ -21,7 +21,7 @@ class Reboot(Enum):
 
     AWAITED = auto()
     TIMED_OUT = auto()  # the stage timeout has passed
-    NOT_CONFIRMED = auto()  # the node stayed Ready for REBOOT_CONFIRM_TIMEOUT and goes on
+    NOT_CONFIRMED = auto()  # the node stayed Ready for REBOOT_CONFIRM_TIMEOUT and continues
 
 
 class JobView(msgspec.Struct, frozen=True, gc=False):
@@ -71,7 +71,7 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
     abandoned: tuple[Pod, ...] = ()
 
     def named(self, name: str) -> JobView | None:
-        """The own Job of that name."""
+        """Return the CR's Job with that name, or None."""
         return self.names.get(name)
 
     def interrupt_of(self, entry: Entry) -> JobView | None:

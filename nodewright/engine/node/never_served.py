@@ -1,4 +1,4 @@
-"""What a Node object shows of whether the node has ever served workloads (SAF-3a).
+"""Determines from a Node object whether the node may have served workloads (SAF-3a).
 
 The first write to a node that is behind the runtime-required taint sets the annotation `newNode`. It is removed
 permanently when the taint goes or a pod is evicted, so a node that is tainted again later is not new.
@@ -32,6 +32,6 @@ def is_untouched(node: Node) -> bool:
 
 
 def has_just_joined(node: Node, now: float) -> bool:
-    """Whether `autoTaintNewNodes` may take the node for a new one, and not for part of an existing fleet."""
+    """Whether `autoTaintNewNodes` may treat the node as new: at most ten minutes old, and not in the control plane."""
     age = now - seconds(node.metadata.creation_timestamp)
     return age <= _YOUNG_SECONDS and _CONTROL_PLANE not in node.metadata.labels

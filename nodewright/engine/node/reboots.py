@@ -1,8 +1,8 @@
-"""A reboot is over when the Node is Ready under another boot ID than the one on its Job (SAF-5).
+"""A reboot is finished when the Node is Ready with a boot ID that differs from the one on its Job (SAF-5).
 
-The Job alone proves too little: it succeeds as soon as the host begins to shut down. `follow_reboots` therefore shows
-the rest of the engine each reboot Job in the state that the Node supports. It does not read the clock. When a deadline
-passes, the operator annotates the Job (`reboot_deadline`), so the outcome survives a restart.
+The Job is not enough, since it succeeds as soon as the host begins to shut down. `follow_reboots` corrects
+the state of each reboot Job to match what the Node reports. It does not read the clock. When a deadline passes, the
+operator annotates the Job (`reboot_deadline`), so the outcome survives a restart.
 """
 
 import msgspec
@@ -18,7 +18,7 @@ from nodewright.model.snapshot import PlanSettings
 
 
 def follow_reboots(settings: PlanSettings, node: Node, entries: NodeState, jobs: NodeJobs) -> NodeJobs:
-    """Return the Jobs with each reboot as far as the Node confirms it; `entries` are those stored on the Node."""
+    """Return the Jobs with each reboot's state corrected from the Node. `entries` are those stored on the Node."""
     if not settings.reboot_confirm_timeout or not jobs.interrupts:
         return jobs
     changed = {view.name: after for view in jobs.interrupts if (after := _follow(node, entries, view)) is not view}
@@ -84,7 +84,7 @@ def _shown_as(view: JobView, verdict: Verdict, reboot: Reboot | None, *condition
 
 
 def _back_since(job: Job, node: Node) -> float | None:
-    """Return since when the node is Ready, if that is under another boot ID than the Job's."""
+    """Return when the node became Ready, or None unless it is Ready with a different boot ID than the Job's."""
     boot_id = node.status.node_info.boot_id
     return _ready_since(node) if boot_id and boot_id != job.metadata.annotations.get(keys.BOOT_ID) else None
 

@@ -1,4 +1,4 @@
-"""The end of a rerun: the fields that `kubectl nodewright` wrote for it do not outlast it (SAF-8)."""
+"""Removes the fields that `kubectl nodewright` wrote for a rerun, once the rerun has finished (SAF-8)."""
 
 from collections.abc import Mapping
 

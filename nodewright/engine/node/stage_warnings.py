@@ -62,7 +62,7 @@ def find_stage_warnings(
 
 
 def fails_until(view: JobView) -> float | None:
-    """Return by when a failing Job's pods should have ended so that it is Failed (JOB-6); None for other Jobs."""
+    """Return the time by which a failing Job should be marked Failed (JOB-6), or None if it is not failing."""
     if view.reboot is Reboot.TIMED_OUT:
         return 0.0  # its pod has ended already
     target = None if view.job.finished else view.job.condition("FailureTarget")
@@ -70,7 +70,7 @@ def fails_until(view: JobView) -> float | None:
 
 
 def not_deleted(job: Job, node: str) -> StageWarning:
-    """A Job that is being deleted: a warning if it takes longer than a minute (JOB-15a)."""
+    """Return the warning for a Job whose deletion takes longer than a minute (JOB-15a)."""
     meta = job.metadata
     due = seconds(meta.deletion_timestamp) + DELETION_GRACE_SECONDS
     text = f"old Job {meta.name} on {node} is stuck terminating: its pods have not ended, or have a finalizer"
@@ -109,7 +109,7 @@ def _without_pods(node: Node, view: JobView) -> list[StageWarning]:
 
 
 def _awaits_pod_since(view: JobView) -> float | None:
-    """Return since when the Job controller could have created the next pod, or None if that is unknown.
+    """Return the earliest time at which the Job controller could create the next pod, or None if that is unknown.
 
     After a failed attempt it backs off for 10 s to 10 min, as the operator does between Jobs.
     """

@@ -32,7 +32,7 @@ def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarnin
 
 
 def does_not_end(node: Node, pod: str, since: float) -> StageWarning:
-    """The warning for a pod that a drain waits for, due ten minutes after it was to be gone."""
+    """The warning for a pod that a drain waits for, due ten minutes after its deletion time."""
     text = f"pod {pod} on {node.name} is stuck terminating and blocks the drain: {_of_node(node)}"
     return StageWarning(Code.UNRESPONSIVE, "", node.name, text, since + PATIENCE_SECONDS)
 

@@ -1,4 +1,4 @@
-"""Chooses the nodes that pull next, and plans pull Jobs, their results, and the removal of unneeded ones."""
+"""Chooses the nodes that pull next, creates and deletes their pull Jobs, and records the results."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -25,19 +25,19 @@ from nodewright.workloads.pull_jobs import pull_job
 
 MOST_FAILURES: Final = 20
 FAILURE_SECONDS: Final = 60.0
-"""No pull starts while `MOST_FAILURES` nodes have failed within this time: a wrong tag must not flood the registry."""
+"""Pulls pause after `MOST_FAILURES` nodes fail within this time, so that a wrong tag cannot flood the registry."""
 
 
 @dataclass(frozen=True, slots=True)
 class PullWrites:
-    """The writes of the pulls by node, their warnings, and when to reconcile again."""
+    """The writes for image pulls by node, their warnings, and when to reconcile again."""
 
     plans: Mapping[str, NodePlan] = field(default_factory=dict)
     warnings: Sequence[StageWarning] = ()
     deadlines: Sequence[float] = ()
 
     def merged(self, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
-        """These writes added to the other plans. A node has one plan per reconcile."""
+        """Return `plans` with these writes merged in. A node has one plan per reconcile."""
         if not self.plans:
             return plans
         left = dict(self.plans)
@@ -66,7 +66,7 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:
-    """The pulls to start: in each compartment up to its budget ahead, and beyond that only for a free place."""
+    """Yield the pulls to start. A compartment pulls ahead on up to its budget of nodes, and more for free slots."""
     snapshot, now = situation.snapshot, situation.now
     failed = [each for each in pulls.nodes.values() if each.failure]
     if sum(now < each.ended_at(now) + FAILURE_SECONDS for each in failed) >= MOST_FAILURES:
@@ -89,7 +89,7 @@ def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) ->
         ready.sort(key=lambda each: (each.node.name not in due, each.failures, each.node.preference))
         room = budget - len(ahead)  # nodes that start now still count: their picks are not stored yet
         if not starts and not any(each.node.name in snapshot.busy for each in ahead):
-            # The nodes that are ahead may be unable to start, for example because their domain is not open.
+            # The nodes that pulled ahead may be unable to start, for example because their domain is not open.
             places = sum(each.node.name in due for each in line)
             room = max(room, min(sum(each.node.name in due for each in ready), max(budget, places) - running))
         chosen = ready[: max(room, 0)]
@@ -114,13 +114,13 @@ def _may_start(situation: Situation, each: Pull) -> bool:
 
 
 def _is_rejected(situation: Situation, each: Pull) -> bool:
-    """Whether the API server has rejected the Job, and its back-off has not passed."""
+    """Whether the API server has rejected the Job, and its backoff has not expired."""
     answer = situation.snapshot.refused.get(job_key(each.job_name(situation.scope.name)))
     return answer is not None and situation.now < retry_after(answer)
 
 
 def _retries(situation: Situation, pulls: Pulls) -> list[float]:
-    """When a back-off ends."""
+    """Return the future times at which a backoff ends."""
     now = situation.now
     moments = [retry_after(answer) for key, answer in situation.snapshot.refused.items() if key.kind == "Job"]
     for each in pulls.nodes.values():
@@ -141,7 +141,7 @@ def _result(situation: Situation, each: Pull, result: pull.PullResult) -> NodePl
 
 
 def _deletes(situation: Situation, cache: NodeCache, pulls: Pulls | None) -> Iterable[NodePlan]:
-    """Delete the unfinished Jobs that are no node's current attempt. Finished ones expire by their TTL."""
+    """Delete the unfinished Jobs that are not a node's current attempt. Finished ones expire by their TTL."""
     jobs = [job for job in own_pull_jobs(situation.snapshot) if not (job.finished or job.metadata.deletion_timestamp)]
     if not jobs:
         return ()
@@ -163,7 +163,7 @@ def _plan(
     creates: tuple[JobCreate, ...] = (),
     job_deletes: tuple[JobDelete, ...] = (),
 ) -> NodePlan:
-    """A plan that leaves the node's place in its batch as it is."""
+    """Return a plan with these writes that leaves the node's pick unchanged."""
     facts = situation.facts.get(node.name)
     kept = facts.pick if facts is not None and facts.pick is not None and (facts.pick.over or facts.involved) else None
     begun = facts is not None and is_at_work(facts)

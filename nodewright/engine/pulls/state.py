@@ -27,7 +27,7 @@ BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 START_SECONDS: Final = 120.0
 """A pull has failed if no kubelet has acknowledged its pod by then."""
 _TIMEOUT_SECONDS: Final = 3600.0
-"""The limit of one attempt where stages have none."""
+"""The timeout of one attempt if no stage timeout is set."""
 
 
 @dataclass(slots=True)
@@ -41,7 +41,7 @@ class Pull:
     job: Job | None = None
     """The Job of the current attempt."""
     result: PullResult | None = None
-    """How that attempt ended. It is not stored yet."""
+    """The result of the current attempt, if it has ended. It is not stored yet."""
     deadline: float | None = None
     """When the attempt fails unless it makes progress."""
 
@@ -62,7 +62,7 @@ class Pull:
         return shorten(last.message) or "the pull failed" if last is not None and last.failures else ""
 
     def ended_at(self, now: float) -> float:
-        """When the stored attempt ended. A time in the future counts as long ago, so that it holds nothing."""
+        """Return when the stored attempt ended. A time in the future gives 0, so that it cannot delay a retry."""
         moment = seconds(self.stored.time) if self.stored is not None else 0.0
         return moment if moment <= now else 0.0
 
@@ -73,7 +73,7 @@ class Pull:
 
 @dataclass(frozen=True, slots=True)
 class Pulls:
-    """What the constraint found, for `plan_pulls`."""
+    """The result of the pull constraint, which `plan_pulls` reads."""
 
     nodes: Mapping[str, Pull]
     held: Mapping[str, Reason]
@@ -88,7 +88,7 @@ def own_pull_jobs(snapshot: Snapshot) -> list[Job]:
 
 
 def read_pulls(scope: Scope, snapshot: Snapshot, nodes: Iterable[NodeFacts], now: float) -> dict[str, Pull]:
-    """The pulls of those of the nodes that need any image."""
+    """Return the pull state of each node that needs an image."""
     jobs = {job.metadata.name: job for job in own_pull_jobs(snapshot)}
     with_job = {job.metadata.labels.get(keys.LABEL_NODE) for job in jobs.values()}
     pods, key = by_owner(snapshot.objects.pull_pods(scope.name)), keys.pull_key(scope.name)
@@ -120,7 +120,7 @@ def _images(scope: Scope, node: NodeFacts) -> Images:
 
 
 def _stored(text: str | None, images: Images) -> PullResult | None:
-    """A success covers any subset of its images. A failure counts only for the same set."""
+    """Return the stored result if it applies: a success to any subset of its images, a failure to the same set."""
     stored = pull.parse(text)
     known = images.keys() - {UNKNOWN_AGENT_IMAGE}
     if stored is None or not known.issubset(stored.images):

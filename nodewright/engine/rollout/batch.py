@@ -50,7 +50,7 @@ class Round:
     admission: "Admitting | None" = None
 
     def rolls(self, compartment: Compartment) -> bool:
-        """Whether the compartment refills each free place immediately."""
+        """Whether the compartment refills each free slot immediately."""
         return self.rolling and compartment.strategy is None and not compartment.unlimited
 
 
@@ -74,10 +74,10 @@ class Admitting(Protocol):
     """Admission to a batch by the MaintenancePolicies (`engine/budgets`)."""
 
     def admit(self, node: NodeFacts) -> Reason | None:
-        """Admit a node that goes on, or return why it has to wait."""
+        """Admit a node that resumes, or return why it has to wait."""
 
     def fill(self, batches: Mapping[str, "Batch"]) -> None:
-        """Pick the nodes of all compartments."""
+        """Select the nodes for the batches of all compartments."""
 
 
 def decide(
@@ -178,10 +178,10 @@ class Batch:
             self._left, members.ending = self._left + members.ending + members.releasing, 0
         self.slots = members.slots + self._left
         self.shut: Reason | None = None
-        """Why the batch takes no new node, before any is picked."""
+        """Why the batch accepts no new nodes, as determined before this reconcile selects any."""
         self.was_empty = True
         self.denied: list[tuple[Sequence[NodeFacts], Reason]] = []
-        """Candidates that wait for another reason than the batch's."""
+        """Candidates that have their own reason to wait, instead of the batch's."""
         self.picks: dict[str, Decision] = {}
         self._compartment = compartment
         self._common = common
@@ -217,7 +217,7 @@ class Batch:
         """
         reason = self._gate or self._turns.get(node.name) or self._full(ending)
         is_new = node.may_be_new and node.pick is not None and node.pick.new
-        if not is_new and node.name not in self.out_of_service:  # the latter goes on in its own place (SAF-3)
+        if not is_new and node.name not in self.out_of_service:  # such a node already uses the budget (SAF-3)
             reason = reason or self._used_up(ending)
         if reason is None and node.pick is not None and self._common.admission is not None:
             reason = self._common.admission.admit(node)
@@ -244,7 +244,7 @@ class Batch:
         return _RECORDING if waits_for_outcomes else None
 
     def pick(self) -> None:
-        """Pick by preference (ROL-13a) while the batch has room. Under a MaintenancePolicy, `Admitting` picks."""
+        """Add candidates by preference while the batch has room (ROL-13a). For MaintenancePolicies, see `Admitting`."""
         for node in self._admitted(self.members.candidates, self.refused) if self.shut is None else ():
             if self._full() or self._has_picked_enough():
                 break
@@ -252,7 +252,7 @@ class Batch:
                 self.join(node)
 
     def join(self, node: NodeFacts) -> None:
-        """Pick one candidate."""
+        """Add one candidate to the batch."""
         self.picks[node.name] = Decision(Role.ACTIVE, self._new_pick(node))
         self.out_of_service.pop(node.name, None)
         self.slots += 1
@@ -284,7 +284,7 @@ class Batch:
 
     @property
     def down(self) -> int:
-        """How many places of the budget are kept by nodes that are out of service (SAF-1)."""
+        """The number of out-of-service nodes that count against the budget (SAF-1)."""
         return 0 if self._compartment.unlimited or _can_stop(self._compartment) else len(self.out_of_service)
 
     @property
@@ -295,7 +295,7 @@ class Batch:
         return self._size if self._compartment.strategy is not None else max(0, self._size - self.down)
 
     def rejects(self, nodes: Sequence[NodeFacts], *, whole: bool = False) -> Reason | None:
-        """Why the batch does not take one candidate now, or the `whole` of its part of a domain."""
+        """Return why the batch cannot take one candidate now, or with `whole`, all of these nodes of a domain."""
         if reason := self.shut or self._full() or (_LATER.reason if self._has_picked_enough() else None):
             return reason
         if not whole:
@@ -311,7 +311,7 @@ class Batch:
         return budget_used_up(self._compartment.name, self.largest_domain, self.out_of_service.values())
 
     def takes_rest_of_domain(self) -> bool:
-        """Whether one more node of a domain that was written in part joins the batch in progress (BUD-7)."""
+        """Whether the batch in progress can take one more node of a partly claimed domain (BUD-7)."""
         return self._gate is None and not self.state.should_stop and self.slots + self.down < self.largest_domain
 
     def _with_denied(self, waits: Decision) -> Decision:

@@ -110,7 +110,7 @@ def _largest(strategy: FixedStrategy, state: BatchState, total: int) -> int:
 def evaluate(
     strategy: FixedStrategy, state: BatchState, *, succeeded: int, failed: int, size: int, processed: int, total: int
 ) -> BatchState:
-    """The batch state after its batch was evaluated (ROL-11); at least one member succeeded or failed."""
+    """The batch state after its batch was evaluated (ROL-11); at least one of its nodes succeeded or failed."""
     score = succeeded * 100 // (succeeded + failed)
     lost = score < strategy.batch_threshold
     failures = state.consecutive_failures + 1 if lost else 0

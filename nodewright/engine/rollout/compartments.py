@@ -40,11 +40,11 @@ class Layout:
     of: Mapping[tuple[int, ...], str]
 
     def named(self, cohort: Cohort) -> str:
-        """The compartment that their labels put the nodes into."""
+        """Return the compartment that the cohort's nodes belong to by their labels."""
         return self.of.get(cohort.traits.matched, DEFAULT_COMPARTMENT)
 
     def members(self, cohorts: Iterable[Cohort]) -> dict[str, list[NodeFacts]]:
-        """The nodes of each compartment by their labels, in no order; every compartment is there, an empty one too."""
+        """Return the nodes of each compartment by their labels, unordered. Empty compartments are included."""
         found: dict[str, list[NodeFacts]] = {name: [] for name in self.compartments}
         for cohort in cohorts:
             found[self.named(cohort)] += cohort.nodes.values()
@@ -72,7 +72,7 @@ def policy_of(
 
 
 def without_policy(spec: NodeWrightSpec, population: int) -> Layout:
-    """All selected nodes are one compartment; without a budget too, nothing is batched (ROL-5)."""
+    """Put all selected nodes in one compartment. If the spec has no budget, nothing is batched (ROL-5)."""
     budget = spec.interruption_budget
     if budget is None or not budget.is_set:
         only = Compartment(DEFAULT_COMPARTMENT, population, unlimited=True)
@@ -83,7 +83,7 @@ def without_policy(spec: NodeWrightSpec, population: int) -> Layout:
 
 
 def by_policy(policy: DeploymentPolicySpec, cohorts: Iterable[Cohort]) -> Layout:
-    """Each node in the safest compartment whose selector matches it, or in `__default__` (ROL-6)."""
+    """Put each node in the safest compartment whose selector matches it, or in `__default__` (ROL-6)."""
     matched, reach, population = Counter[tuple[int, ...]](), Counter[int](), Counter[str]()
     for cohort in cohorts:
         matched[cohort.traits.matched] += len(cohort.nodes)
@@ -112,7 +112,7 @@ _SAFEST_FIRST: Mapping[StrategyKind | None, int] = {kind: rank for rank, kind in
 
 
 def _safety(compartment: PolicyCompartment, reach: int) -> tuple[int, int, str]:
-    """Fixed before linear before exponential before none, then the smaller ceiling, then the name (ROL-6)."""
+    """The sort key for compartments: strategy (fixed, linear, exponential, none), then ceiling, then name (ROL-6)."""
     kind = compartment.strategy.kind if compartment.strategy is not None else None
     budget = compartment.budget
     admits = ceiling(population=reach, percent=budget.percent, count=budget.count)
@@ -120,7 +120,7 @@ def _safety(compartment: PolicyCompartment, reach: int) -> tuple[int, int, str]:
 
 
 def _default(policy: DeploymentPolicySpec, population: int) -> Compartment:
-    """The nodes that no selector matches; without a `default` nothing is batched there, as without a policy (ROL-5)."""
+    """Return the compartment for nodes that no selector matches. It has no batches unless `default` is set (ROL-5)."""
     default = policy.default
     if default is None:
         return Compartment(DEFAULT_COMPARTMENT, population, unlimited=True)

@@ -17,7 +17,7 @@ class Role(Enum):
     DEFINITE = auto()  # in a batch and has an outcome: keeps its pick, holds no slot
     BUSY = auto()  # earlier writes are in flight: it is not planned, and counts as in progress
     WAITING = auto()  # for its turn or its batch
-    DEFERRED = auto()  # is picked once the picks of this reconcile are written
+    DEFERRED = auto()  # joins a batch once the picks of this reconcile are written
     DONE = auto()  # complete, nothing to decide
 
 

@@ -95,7 +95,7 @@ def decide_all(
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
 ) -> Decided:
-    """The decisions of every compartment; their new picks are numbered together, by rank of name."""
+    """Decide all compartments. New picks get order numbers across compartments, sorted by node name."""
     population = sum(len(cohort.nodes) for cohort in cohorts)
     states = {
         name: corrected(

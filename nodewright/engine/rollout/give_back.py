@@ -1,7 +1,7 @@
 """Takes nodes out of their batch before their disruptive work has begun (WIN-4).
 
 A node without an unfinished Job loses its pick and cordon in one patch. Otherwise the pick stays, marked `returned`,
-until the Job ends. A node that waits for protected pods keeps everything, marked `parked`, until it may go on.
+until the Job ends. A node that waits for protected pods keeps everything, marked `parked`, until it may resume.
 """
 
 from collections.abc import Collection, Container, Mapping

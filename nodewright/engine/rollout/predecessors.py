@@ -20,7 +20,7 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
 
 ON_ALL_NODES: Final = "on all its nodes"
-"""How the reason ends where a predecessor with `sequencing: all` holds every node."""
+"""The suffix of the reason when a predecessor with `sequencing: all` holds every node."""
 
 
 def is_disabled(cr: CR) -> bool:
@@ -163,7 +163,7 @@ class Turn:
         return None
 
     def on(self, nodes: Mapping[str, NodeFacts]) -> dict[str, Reason]:
-        """Those of the nodes that a predecessor holds, by name."""
+        """Return the reason for each of these nodes that a predecessor holds, by name."""
         if not self._predecessors:
             return {}
         asked, held = self._kept.asked, self._kept.held

@@ -23,12 +23,12 @@ class Review:
 
 
 def is_present(uid: str, failed: FailedNode, facts: Mapping[str, NodeFacts]) -> bool:
-    """Whether this very node still exists and is selected."""
+    """Whether the node with this UID still exists and is selected."""
     return failed.name in facts and facts[failed.name].node.metadata.uid == uid
 
 
 def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
-    """Whether a halt or an approval holds the node. One that has failed may be tried again (HLT-8)."""
+    """Whether a halt or an approval holds the node. A failed node may still be retried (HLT-8)."""
     if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
         return False
     pick = node.pick

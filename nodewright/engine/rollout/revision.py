@@ -1,4 +1,4 @@
-"""The revision: what nodes that start now get (HLT-2). Failures and approvals belong to one revision."""
+"""The revision identifies the packages that a node would get now (HLT-2). Failures and approvals are per revision."""
 
 import hashlib
 from collections.abc import Mapping

@@ -85,12 +85,12 @@ def read_rollout(
 
 
 def is_void(published: Mapping[str, Any], pick: Pick) -> bool:
-    """Whether the pick names a rollout that status has not reached, and status has one (ROL-13b)."""
+    """Whether the pick's rollout number is higher than the one in the status, if it has one (ROL-13b)."""
     return pick.rollout > last_rollout(published)
 
 
 def last_rollout(published: Mapping[str, Any]) -> float:
-    """The highest rollout that a pick may name: that of status, and any while status has none (ROL-13b)."""
+    """Return the highest valid rollout number for a pick: the status's, or infinity if it has none (ROL-13b)."""
     return _number(published.get("rollout")) or math.inf
 
 

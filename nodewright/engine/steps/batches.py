@@ -38,7 +38,7 @@ class Batches:
     common: Round
     busy: Mapping[str, Pick | None]
     watched: frozenset[str]
-    """The nodes whose pods must be known to tell whether they are new (SAF-3a)."""
+    """The nodes whose pods must be listed to determine whether they are new (SAF-3a)."""
     budgets: Budgets | None = None
     """None in a cluster without a MaintenancePolicy."""
 
@@ -131,7 +131,7 @@ def _resets_batches(spec: NodeWrightSpec, policy: DeploymentPolicySpec | None) -
 
 
 def _room_for_picks(cache: NodeCache, facts: Mapping[str, NodeFacts], busy: Mapping[str, Pick | None]) -> int:
-    """How many nodes may start where nothing is batched: the limit, less writes in flight and nodes that continue."""
+    """Return how many nodes may start without batches: the limit, minus writes in flight and continuing nodes."""
     continuing = sum(name in facts and name not in busy and _continues(facts[name]) for name in cache.unplanned)
     return max(0, cache.limit - continuing - len(busy))
 

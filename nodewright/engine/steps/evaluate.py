@@ -54,7 +54,7 @@ def update_facts(cache: NodeCache, snapshot: Snapshot) -> bool:
 
 
 def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
-    """Evaluate the nodes for what packages mount and which changes apply now. Returns as `update_facts` does."""
+    """Re-evaluate the nodes with these package configurations. The result is as for `update_facts`."""
     if configs != cache.configs:
         cache.configs = configs
         changes = any(target.keys for target in configs.values())
@@ -67,7 +67,7 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
 
 
 def hold_packages(cache: NodeCache, held: Mapping[str, Reason]) -> bool:
-    """Evaluate the nodes with these packages kept from starting. Returns as `update_facts` does."""
+    """Re-evaluate the nodes with these packages held. The result is as for `update_facts`."""
     if _without_times(held) != _without_times(cache.held):
         cache.held = held
         cache.invalidate(cache.selected)
@@ -94,7 +94,7 @@ def _evaluate_stale(cache: NodeCache) -> bool:
 
 
 def look_at_nodes(context: Context, cache: NodeCache, left_out: Collection[str] = ()) -> Nodes:
-    """Add to the cached facts what depends on status, time and other objects: reboots, gates, health, failed writes."""
+    """Extend the cached facts with reboots, gates, health and failed writes, which depend on more than the node."""
     snapshot, taints, boots = context.snapshot, context.taints, NO_BOOTS
     _void_picks(cache, snapshot)
     selected: Mapping[str, NodeFacts] = cache.selected
@@ -133,7 +133,7 @@ def _void_picks(cache: NodeCache, snapshot: Snapshot) -> None:
 def settle_gates(
     cache: NodeCache, selected: Mapping[str, NodeFacts], snapshot: Snapshot, now: float
 ) -> dict[str, Gate]:
-    """The closed gates that must be computed in every reconcile. Those that last go into the cache.
+    """Return the closed gates that must be recomputed in every reconcile, and cache the others.
 
     A node with writes in flight keeps the gate that they were planned with: its drain has not ended meanwhile.
     """

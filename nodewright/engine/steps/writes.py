@@ -47,7 +47,7 @@ def plan_writes(
 ) -> Writes:
     """Plan the selected nodes, except for the `skipped` ones, and merge in the plans of `others`.
 
-    A batch starts as a whole (ROL-10), so nodes that were just picked are planned regardless of the limit.
+    A batch starts as a whole (ROL-10), so nodes that just joined one are planned regardless of the limit.
     """
     snapshot, outcomes, decisions = context.snapshot, cache.outcomes, decided.decisions
     revision = context.revision if context.scope.spec.health is not None else ""
@@ -127,7 +127,7 @@ def _reusable(
 
 
 def _lasts(cache: NodeCache, facts: NodeFacts, outcome: NodeOutcome) -> bool:
-    """An outcome without writes lasts, unless a Job mounts a ConfigMap whose loss the cache would miss (JOB-15a)."""
+    """Whether an outcome can be cached: it has no writes, and no Job mounts an untracked ConfigMap (JOB-15a)."""
     is_indexed = cache.records[facts.name].metadata_name in cache.configmaps.names
     return outcome.plan.empty and (not facts.unfinished or is_indexed)
 

@@ -1,4 +1,4 @@
-"""The annotations of a drain: its clock, the pods that hold it, and what it evicted (INT-8, INT-9, SAF-13)."""
+"""The annotations of a drain: its start time, the pods that block it, and what it evicted (INT-8, INT-9, SAF-13)."""
 
 from typing import Final
 

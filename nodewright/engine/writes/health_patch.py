@@ -1,4 +1,4 @@
-"""What health adds to a node's patch, and the reason that the node shows (HLT-2 to HLT-5)."""
+"""Builds a node's health annotation, its health events, and the reason that it reports (HLT-2 to HLT-5)."""
 
 from msgspec.structs import replace
 
@@ -34,7 +34,7 @@ def _changes(context: Context, facts: NodeFacts, decision: Decision) -> bool:
 
 
 def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
-    """Take the baseline, unless the node still has one: after a failure it may have less than it should."""
+    """Enter `changing` and record the baseline. An existing one is kept, since a failure may have cost resources."""
     before = facts.health or NodeHealth("", Phase.CHANGING)
     allocatable = facts.node.status.allocatable
     now = {check.allocatable: allocatable.get(check.allocatable, "0") for check in health.checks if check.allocatable}
@@ -43,7 +43,7 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
 
 
 def without_claim(facts: NodeFacts, decision: Decision) -> Decision:
-    """End the claim when the soak begins, also under a cordon that is not this NodeWright's (HLT-5)."""
+    """End the claim when the soak begins, even if the node has another owner's cordon (HLT-5)."""
     pick, state = decision.pick or facts.pick, facts.health
     soaks = facts.awaits_health and state is not None and state.phase is Phase.SOAKING
     return replace(decision, pick=replace(pick, claim=None)) if soaks and pick and pick.claim else decision

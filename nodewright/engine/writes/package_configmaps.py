@@ -122,7 +122,7 @@ def _being_updated(change: Change, package: Package) -> Reason:
 
 
 def _unwanted(cr: CR, snapshot: Snapshot, wanted: Collection[str], busy_labels: Names) -> tuple[ConfigMapDelete, ...]:
-    """The CR's own that are not in `wanted`, and that nothing needs any more."""
+    """Return deletions for the CR's ConfigMaps that are not in `wanted` and are no longer in use."""
     unwanted = [
         current
         for current in snapshot.objects.configmaps_of(cr.name)
@@ -188,7 +188,7 @@ def _is_of_other_version(current: ConfigMap, cr: CR, package: str) -> bool:
 
 
 def _claimed_by(current: ConfigMap, cr: CR) -> str | None:
-    """The package of another NodeWright that the ConfigMap belongs to, in words (CON-16a)."""
+    """Describe the other NodeWright's package that owns the ConfigMap, or return None (CON-16a)."""
     annotations = current.metadata.annotations
     owner, package = annotations.get(keys.ANNOTATION_NAME), annotations.get(keys.ANNOTATION_PACKAGE_NAME)
     if not owner or not package or owner == cr.name:

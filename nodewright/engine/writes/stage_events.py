@@ -45,9 +45,7 @@ def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...
 
 
 def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
-    """Return Warnings on the node and the CR for each interrupt at its restart limit, until its Job is annotated
-    (INT-13b).
-    """
+    """Return Warnings for each interrupt at its restart limit, until its Job is annotated (INT-13b)."""
     events: list[Event] = []
     for view in views:
         if not view.evidence.exceeded or keys.RESTART_LIMIT_EXCEEDED in view.job.metadata.annotations:

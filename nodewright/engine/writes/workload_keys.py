@@ -26,7 +26,7 @@ def workload_annotations(
 
 
 def _hold_start(context: Context, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
-    """The time stays until the disruptive work begins, so that a new pod does not restart it (WRK-4, WRK-5)."""
+    """Keep the deferral's start time until disruptive work begins, so that new pods do not reset it (WRK-4, WRK-5)."""
     scope, reason, key = context.scope, decision.reason, context.scope.keys.hold_start
     if reason is not None and reason.code is Code.NODES_BUSY and reason.since is not None:
         return {} if hold_start(scope.keys, facts.node, context.now) else {key: rfc3339(reason.since)}
