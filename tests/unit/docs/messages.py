@@ -1,6 +1,6 @@
-"""Every message of admission and `lint`, said by the code itself about an object that earns it.
+"""Collects every message of admission and `lint` by running the code on an object that triggers it.
 
-`docs/reference/messages.md` is made of it; a test holds that no place in the code that makes a fault is left out.
+`docs/reference/messages.md` is generated from the result. A test checks that every `Fault` in the code is covered.
 """
 
 import ast
@@ -36,12 +36,12 @@ LEAVING: Final = {"enabled": True, "apply": True}
 
 @dataclass(frozen=True)
 class Case:
-    """Says something; `rules` are those it is about."""
+    """Produces messages. `rules` are the rules that it covers."""
 
     rules: str
     said: Callable[[], Sequence[str]]
     document: dict[str, Any] | None = None
-    """The object that earns it, if it is one that an API server can be given."""
+    """The object that triggers the messages, if it can be sent to an API server."""
 
 
 def tuning(**fields: Any) -> dict[str, Any]:
@@ -129,7 +129,7 @@ def _part(name: str, label: str) -> dict[str, Any]:
 
 
 def refusals() -> Iterator[Case]:
-    """What is wrong with an object, whatever the cluster is like."""
+    """The errors that do not depend on the cluster."""
     yield from _spec(
         "ADM-1, ADM-3",
         {"deploymentPolicy": "slow", "interruptionBudget": {"count": 1}},
@@ -232,7 +232,7 @@ def refusals() -> Iterator[Case]:
 
 
 def only_the_cluster() -> Iterator[Case]:
-    """What is refused for what the cluster is like."""
+    """The errors that depend on the cluster."""
     yield Case("ADM-2", _answered(new=cr({"deploymentPolicy": "gone"})))
     yield Case("ADM-2", _answered(new=cr({"deploymentPolicy": "slow"}), error=UNREACHABLE))
     before = tuning(uninstall=ENABLED)
@@ -246,7 +246,7 @@ def only_the_cluster() -> Iterator[Case]:
 
 
 def warned() -> Iterator[Case]:
-    """What is let in with a warning."""
+    """The warnings about objects that are accepted."""
     going = tuning(uninstall=LEAVING)
     yield Case("ADM-20", _answered(old=cr(going), new=cr(tuning(uninstall=ENABLED)), going=True, warnings=True))
     other = {"packages": {"drivers": {**SOUND, "uninstall": LEAVING}}}
@@ -334,7 +334,7 @@ def hooks() -> Iterator[Case]:
 
 
 def only_lint() -> Iterator[Case]:
-    """What an API server would say of a manifest in other words, or not at all."""
+    """The problems that an API server words differently, or does not report."""
     yield Case("CLI-9", lambda: _linted({**cr({}), "apiVersion": f"{keys.GROUP}/v2"}))
     yield Case("CLI-9", lambda: _linted({**cr({}), "apiVersion": "example.com/v1"}))
     yield Case("CLI-9", lambda: _linted({**cr({}), "kind": "Nodewright"}))
@@ -358,24 +358,24 @@ def _lint_findings() -> list[str]:
 
 
 GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
-    "Refused, by `lint` too": refusals,
-    "Refused for what the cluster is like": only_the_cluster,
-    "Let in with a warning": warned,
-    "Maintenance policies: errors, then warnings": maintenance_policies,
-    "Health: errors, then warnings": health,
-    "Hooks: errors, then a warning": hooks,
-    "Said by `lint` only": only_lint,
+    "Errors from the webhooks and `lint`": refusals,
+    "Errors that depend on the cluster": only_the_cluster,
+    "Warnings": warned,
+    "MaintenancePolicy errors and warnings": maintenance_policies,
+    "Health errors and warnings": health,
+    "Hook errors and warnings": hooks,
+    "Messages from `lint` only": only_lint,
 }
 
 
 # --- completeness -----------------------------------------------------------------------------------------------------
 
 Site = tuple[str, int]
-"""A file of the package and the first line of an expression that makes a fault."""
+"""A file of the package and the first line of an expression that creates a `Fault`."""
 
 
 def sites() -> dict[Site, range]:
-    """Every `Fault(…)` in the rooms of admission and `lint`, with its lines."""
+    """Every `Fault(…)` in the packages of admission and `lint`, with its lines."""
     found: dict[Site, range] = {}
     for room in _MADE_IN:
         for path in sorted((_ROOT / room).glob("*.py")):
@@ -388,7 +388,7 @@ def sites() -> dict[Site, range]:
 
 @contextmanager
 def watched() -> Iterator[set[tuple[str, int]]]:
-    """The places (file and line) that make faults meanwhile."""
+    """Record the file and line of each `Fault` that is created inside the block."""
     seen: set[tuple[str, int]] = set()
     original = Fault.__init__
 

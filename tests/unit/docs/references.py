@@ -103,11 +103,14 @@ def fields() -> str:
 
 
 def messages() -> str:
-    """Every message of admission and `lint`, as the code says it."""
+    """Build the page of admission and `lint` messages from what the code reports."""
     text = (
-        "# Messages of admission\n\nEvery message of the webhooks and of `nodewright lint`, with an example of the value that earns it: "
-        "field, value, what is\nwrong, and the way out. The rules are those of [the specification](../spec/admission.md); `shape` is what "
-        "a field's type says.\nThe API server's schema refuses some of them before the webhook is asked, in its own words.\n"
+        "# Admission messages\n\n"
+        "This page lists every message of the webhooks and of `nodewright lint`, each with an example value.\n"
+        "A message names the field, the value, the problem and the fix.\n\n"
+        "The rule numbers refer to [the specification](../spec/admission.md). "
+        "`shape` marks a value of the wrong type or form.\n"
+        "The API server's schema rejects some values before the webhook is called, with its own wording.\n"
     )
     for title, rows in said().items():
         text += f"\n## {title}\n\n"
