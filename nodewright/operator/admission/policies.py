@@ -2,7 +2,7 @@
 
 from controller_runtime.webhook import AdmissionRequest, Admitted, Operation, allow, deny
 from nodewright.api.deployment_policy import DeploymentPolicy
-from nodewright.api.shape import parse_leniently
+from nodewright.api.shape import merge_faults, parse_leniently
 from nodewright.api.validation import validate_policy
 from nodewright.api.warnings import warn_policy
 from nodewright.operator.admission.answers import answer
@@ -27,8 +27,7 @@ class PolicyValidator:
         if new is None or (request.old_fields is not None and same_spec(request)):
             return allow()
         parsed, shape = parse_leniently(DeploymentPolicy, new, path="")
-        told = {fault.path for fault in shape}
-        faults = [*shape, *(fault for fault in validate_policy(parsed.spec) if fault.path not in told)]
+        faults = merge_faults(shape, validate_policy(parsed.spec))
         return answer(request, faults, [] if shape else warn_policy(parsed.spec))
 
     async def _deletion(self, request: AdmissionRequest) -> Admitted:

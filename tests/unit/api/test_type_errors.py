@@ -1,5 +1,6 @@
 """A value of the wrong type causes one error, and no errors that only follow from it (CLI-9)."""
 
+import asyncio
 import json
 from collections.abc import Iterator
 from copy import deepcopy
@@ -15,6 +16,7 @@ from nodewright.api.warnings import WarningSettings
 from nodewright.cli import lint
 from nodewright.manifests.reader import documents_in, faults_of
 from nodewright.operator.admission.spec_verdicts import Verdict
+from tests.unit.operator.reviewing import Cluster, policy
 
 # In these valid specs, removing a value breaks a rule about another field wherever such a rule exists.
 NODEWRIGHT: Final = """
@@ -148,3 +150,9 @@ def test_errors_after_a_malformed_list_item_keep_their_index() -> None:
 def test_a_map_key_that_looks_like_an_index_is_kept() -> None:
     found = errors(keys.NODEWRIGHT_KIND, {"nodeSelectors": {"matchLabels": {"0": 5, "01": "-"}}})
     assert [each.path for each in found] == ["spec.nodeSelectors.matchLabels[0]", "spec.nodeSelectors.matchLabels[01]"]
+
+
+def test_admission_of_a_policy_omits_them_too() -> None:
+    new = policy({"default": {"budget": {"percent": "10%"}}})
+    result = asyncio.run(Cluster().ask(kind=keys.DEPLOYMENT_POLICY_KIND, new=new))
+    assert [each.field for each in result.causes] == ["spec.default.budget.percent"]
