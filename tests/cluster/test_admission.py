@@ -51,7 +51,7 @@ REJECTED: Final[list[tuple[str, dict[str, Any], str]]] = [
         "spec.packages[tuning].configInterrupts[*.conf]",
     ),
     ("ADM-14", packages(tuning={**SOUND, "configMap": {"a/b": ""}}), "spec.packages[tuning].configMap[a/b]"),
-    ("ADM-14", packages(tuning={**SOUND, "configMap": {"a": "x" * 1048577}}), "holds 1048577 bytes"),
+    ("ADM-14", packages(tuning={**SOUND, "configMap": {"a": "x" * 1048577}}), "has 1048577 bytes"),
     (
         "ADM-15",
         packages(
@@ -60,7 +60,7 @@ REJECTED: Final[list[tuple[str, dict[str, Any], str]]] = [
                 "resources": {"cpuRequest": "2", "cpuLimit": "1", "memoryRequest": "0", "memoryLimit": "1Gi"},
             }
         ),
-        "spec.packages[tuning].resources.cpuLimit: '1' is below cpuRequest, 2",
+        "spec.packages[tuning].resources.cpuLimit: '1' must be at least cpuRequest (2)",
     ),
     (
         "ADM-16",
@@ -122,7 +122,7 @@ WARNED: Final[list[tuple[dict[str, Any], dict[str, Any], str]]] = [
     (packages(tuning={**SOUND, "version": "1.2.3+b"}), {}, "spec.packages[tuning].version: '1.2.3+b'"),
     (packages(tuning={**SOUND, "configMap": {"token": "x"}}), {}, "spec.packages[tuning].configMap[token]"),
     (packages(tuning={**SOUND, "uninstall": LEAVES}), {}, "finds nothing to uninstall"),
-    (packages(tuning={**SOUND, "interrupt": {"type": "service"}}), {}, "interrupt.services: names no unit"),
+    (packages(tuning={**SOUND, "interrupt": {"type": "service"}}), {}, "interrupt.services: is empty"),
     (
         {**packages(tuning={**SOUND, "interrupt": {"type": "noop"}}), "drainConfig": {"ignoreDaemonSets": False}},
         {},
@@ -131,7 +131,7 @@ WARNED: Final[list[tuple[dict[str, Any], dict[str, Any], str]]] = [
     (
         packages(tuning={**SOUND, "configMap": {"a": "-----BEGIN EC PRIVATE KEY-----"}}),
         {},
-        "configMap[a]: holds a private key",
+        "configMap[a]: contains a private key",
     ),
     ({}, {"annotations": {keys.PAUSE: "yes"}}, f"metadata.annotations[{keys.PAUSE}]: 'yes'"),
     ({}, {"annotations": {f"{keys.LEGACY_PREFIX}pause": "true"}}, "under the legacy prefix"),

@@ -192,7 +192,7 @@ async def test_nodes_that_cannot_be_taken_over_hold_the_adoption(s: Scenario) ->
             await legacy.skyhook(s.name, {"tuning": package()}, status="complete")
             await legacy.mirrored(s.name)
             told = await until_reason(s, who, node, "Adoption")
-            assert told["releasedBy"] == "each node's keys have been copied"
+            assert told["releasedBy"] == "the legacy state of each node is copied"
             assert await reasons(who, s.name) == {node: "Adoption"}
         await s.until_status("complete", within=120)
         assert not s.ledger()

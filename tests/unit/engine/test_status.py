@@ -469,11 +469,11 @@ def test_a_new_cr_writes_no_status_to_nodes_that_the_next_pass_picks() -> None:
         ({"stageTimeout": -1}, ".stageTimeout: '-1' is not a duration; write it like 30s"),
         (
             {"stageTimeout": "9999999h"},
-            ".stageTimeout: '9999999h' is longer than the longest duration, about 292 years; write",
+            ".stageTimeout: '9999999h' exceeds the maximum duration of about 292 years; use",
         ),
         (
             {"resources": {"cpuRequest": 0, "cpuLimit": 1, "memoryRequest": "1Gi", "memoryLimit": "1Gi"}},
-            ".resources.cpuRequest: 0 must be positive; without resources",
+            ".resources.cpuRequest: 0 must be positive; to use the namespace's defaults",
         ),
     ],
 )
