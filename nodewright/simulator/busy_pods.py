@@ -33,7 +33,7 @@ def with_busy_pods(
             ends[f"{NAMESPACE}/{name}"] = seconds
             existing.add(f"{NAMESPACE}/{name}")
         else:
-            raise PodsError(f"the simulation has no node or pod {target!r}; name one such as {min(nodes)}")
+            raise PodsError(f"the simulation has no node or pod {target!r}; use a name such as {min(nodes)}")
     notes = []
     if pods and not selectors and not any(spec.workloads.honor_pod_annotation for spec in specs):
         notes.append("drains evict the pods of --busy: set podNonInterruptLabels or workloads.honorPodAnnotation")
@@ -47,5 +47,5 @@ def _parse(text: str) -> tuple[str, float]:
     except DurationError:
         seconds = 0.0
     if seconds <= 0:
-        raise PodsError(f"{text!r} is not NODE=DURATION or NAMESPACE/POD=DURATION; write it like node-0003=24h")
+        raise PodsError(f"{text!r} is not NODE=DURATION or NAMESPACE/POD=DURATION, such as node-0003=24h")
     return target, seconds

@@ -1,4 +1,4 @@
-"""What a rollout cost: time out of service, the ideal duration for its budget, and what would cut both (WRK-10)."""
+"""Computes a rollout's time out of service, its ideal duration, and advice to reduce both (WRK-10)."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from nodewright.model.reason import Code
 from nodewright.simulator.timeline import Timeline, Track
 
 FAR: Final = 1.2
-"""Advice is given from this ratio to the ideal on."""
+"""Advice is given when a time is at least this multiple of the ideal."""
 _IN_PROGRESS: Final = "in_progress"
 
 
@@ -21,13 +21,13 @@ class Cost:
     """The cost of one NodeWright's rollout, in seconds."""
 
     out_of_service: float = 0.0
-    """The sum over nodes of the time under its cordon."""
+    """The total time for which nodes were cordoned by this NodeWright."""
     most_out_of_service: int = 0
     ideal: float = 0.0
     advice: tuple[str, ...] = ()
 
     def to_plain(self) -> dict[str, Any]:
-        """JSON values."""
+        """Return the cost as JSON values."""
         return {
             "outOfServiceSeconds": round(self.out_of_service, 1),
             "maxOutOfService": self.most_out_of_service,
@@ -79,7 +79,7 @@ def _budget(status: Mapping[str, Any], compartment: str) -> int:
 
 
 def _seconds(track: Track, now: float, code: Code | None = None) -> float:
-    """How long the node was in progress, or only with this reason."""
+    """Return how long the node was in progress. With `code`, count only the time with that reason."""
     ends = [later.at for _, later in pairwise(track.sayings)]
     return sum(
         max(end - saying.at, 0.0)
@@ -94,7 +94,7 @@ def _ideal(tracks: Iterable[Track], budget: int, now: float) -> float:
 
 
 def _batched(tracks: Iterable[Track], budget: int, now: float) -> float:
-    """The sum of each batch's slowest node. It leaves out windows, pauses and other waits that pacing cannot cut."""
+    """Sum the time of each batch's slowest node, without waits that pacing cannot shorten, such as windows."""
     slowest: dict[tuple[int, int | None], float] = {}
     for track in tracks:
         key = (track.rollout, track.batch)

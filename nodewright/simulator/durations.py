@@ -27,18 +27,18 @@ STAGES: Final[Mapping[str, Range]] = {
 }
 """The duration of each stage's work container."""
 PULL: Final = "pull"
-"""In place of a stage: the pull of one image to one node. It takes no time unless a duration is given."""
+"""The pseudo-stage for pulling one image to one node. It takes no time unless a duration is given."""
 OTHERS: Final = 0.0
-"""The duration of the copy and check containers. Any more would cost three writes per container."""
+"""The duration of the copy and check containers. A nonzero value would cost three writes per container."""
 PACES: Final[Range] = (0.85, 1.3)
-"""How much slower a node is than the fastest conceivable one."""
+"""The range of the factor by which each node scales its durations."""
 _SKEW: Final = 1.7
 """Most draws are near the shortest, a few near the longest."""
 
 
 @dataclass(frozen=True, slots=True)
 class Durations:
-    """A function of a container start; the result is in seconds."""
+    """A callable that returns the duration of a container, in seconds."""
 
     seed: int = 0
     stages: Mapping[str, Range] = field(default_factory=lambda: STAGES)
@@ -79,14 +79,14 @@ def parse_stage_duration(text: str) -> tuple[str, Range]:
     """
     found = re.fullmatch(r"([a-z-]+)=([^-]+)(?:-([^-]+))?", text.strip())
     if found is None or found[1] not in (*STAGES, PULL):
-        raise ValueError(f"{text!r} is not STAGE=30s or STAGE=30s-90s with a STAGE of {', '.join((*STAGES, PULL))}")
+        raise ValueError(f"{text!r} is not STAGE=30s or STAGE=30s-90s; STAGE is one of {', '.join((*STAGES, PULL))}")
     try:
         low = parse_duration(found[2]) / SECOND
         high = parse_duration(found[3]) / SECOND if found[3] else low
     except DurationError as error:
         raise ValueError(f"{text!r}: {error}") from None
     if not 0 <= low <= high:
-        raise ValueError(f"{text!r}: the first duration must not be above the second")
+        raise ValueError(f"{text!r}: the first duration must not exceed the second")
     return str(found[1]), (low, high)
 
 

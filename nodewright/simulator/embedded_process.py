@@ -88,7 +88,7 @@ class EmbeddedProcess(Cluster):
             asyncio.run(ask())
         except (ApiError, TransportError, TimeoutError) as error:
             self.check_running()
-            raise ControlPlaneError(f"The embedded API server said: {error}") from error
+            raise ControlPlaneError(f"A request to the embedded API server failed: {error}") from error
 
     def _config(self) -> ClientConfig:
         """Build the client's configuration from the kubeconfig, which is JSON that the server wrote."""
@@ -113,7 +113,8 @@ class EmbeddedProcess(Cluster):
         while b"ready" not in self._processes.log(_NAME).read_bytes().split():
             self.check_running()
             if time.monotonic() > deadline:
-                raise ControlPlaneError(f"Not ready within {_START_SECONDS:.0f} s.\n{self._processes.log_tail(_NAME)}")
+                tail = self._processes.log_tail(_NAME)
+                raise ControlPlaneError(f"The embedded API server was not ready within {_START_SECONDS:.0f} s.\n{tail}")
             time.sleep(0.05)
 
     def __exit__(
@@ -123,7 +124,7 @@ class EmbeddedProcess(Cluster):
 
 
 def manifests(path: Path) -> Iterator[dict[str, Any]]:
-    """The objects of a file, of a folder's files by name, or of what a kustomization lists."""
+    """Yield the objects in a file, in a folder's files (sorted by name), or in a kustomization's resources."""
     kustomization = path / "kustomization.yaml"
     if kustomization.exists():
         for entry in yaml.safe_load(kustomization.read_text(encoding="utf-8"))["resources"]:

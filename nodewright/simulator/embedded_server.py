@@ -1,7 +1,7 @@
-"""`python -m nodewright.simulator.embedded_server FOLDER`: the embedded API server over HTTPS with the controllers, until SIGTERM.
+"""Serves the embedded API server over HTTPS, with its controllers, until SIGTERM.
 
-Writes `admin.kubeconfig` into the folder and prints `ready` when the controllers work. NodeWright's CRDs are there from the start,
-since the garbage collector of ours looks for its kinds once. `embedded_process` starts it as a `Cluster`.
+It writes `admin.kubeconfig` into the folder and prints `ready` when the controllers have started. NodeWright's CRDs are
+preinstalled, because the garbage collector discovers kinds only once. `embedded_process` runs it as a `Cluster`.
 """
 
 import argparse
@@ -28,7 +28,7 @@ _HURRIED: Final = ("job_batch_seconds", "job_backoff_seconds", "pod_garbage_seco
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Parse the command line and serve; the process's exit code."""
+    """Parse the command line, serve, and return the exit code."""
     options = _parser().parse_args(arguments)
     logging.basicConfig(level=options.log_level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     asyncio.run(_serve(options))
@@ -45,7 +45,7 @@ def hurried(speed: float) -> ControllerSettings:
 
 
 async def _serve(options: argparse.Namespace) -> None:
-    gc.set_threshold(50_000, 20, 50)  # what is decoded holds no cycles
+    gc.set_threshold(50_000, 20, 50)  # decoded objects have no reference cycles
     stopped = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopped.set)
@@ -70,9 +70,9 @@ async def _serve(options: argparse.Namespace) -> None:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m nodewright.simulator.embedded_server", description=__doc__)
     add = parser.add_argument
-    add("folder", type=Path, help="where certificates and the administrator's kubeconfig are put")
-    add("--port", type=int, default=0, help="of the loopback; default: one that is free")
-    add("--speed", type=float, default=1.0, help="divides the controllers' delays that only pass time")
+    add("folder", type=Path, help="folder for the certificates and the administrator's kubeconfig")
+    add("--port", type=int, default=0, help="loopback port (default: any free port)")
+    add("--speed", type=float, default=1.0, help="speed-up factor for the delays of Jobs and orphaned pods")
     add("--log-level", default="warning")
     return parser
 

@@ -14,9 +14,9 @@ class Harm(StrEnum):
     UNHEALTHY = "unhealthy"
     """The check never passes."""
     UNHEALTHY_IN_SOAK = "unhealthy_in_soak"
-    """The check fails from so many seconds after the start of the soak."""
+    """The check starts to fail the given number of seconds after the soak begins."""
     LOSE_GPUS = "lose_gpus"
-    """The node reports so many fewer of a checked resource."""
+    """The node loses the given amount of a checked resource."""
 
 
 _FORM: Final = re.compile(rf"(.*):({'|'.join(Harm)})((?:[=,].*)?)", re.DOTALL)
@@ -25,7 +25,7 @@ _KEYS: Final = ("cr", "package", "version", "node", "check")
 
 @dataclass(frozen=True, slots=True)
 class HealthRule:
-    """A harm and its number. In `rule`, the name of the check stands in the place of the container."""
+    """A health failure and its value. The `container` pattern of `rule` matches the name of the check."""
 
     harm: Harm
     amount: float
@@ -33,7 +33,7 @@ class HealthRule:
 
 
 def parse_health_rule(text: str) -> HealthRule | None:
-    """Read `key=pattern,...:harm[=number][,option=value]`; None if the text names no harm. Raises ValueError."""
+    """Parse `key=pattern,...:harm[=number][,option=value]`, or return None for another outcome. Raises ValueError."""
     found = _FORM.fullmatch(text)
     if found is None:
         return None

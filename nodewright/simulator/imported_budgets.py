@@ -67,7 +67,7 @@ class ExportedBudget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ImportedBudgets:
-    """By `namespace/name`, the spec fields that replace a budget's bounds; and what had to be assumed."""
+    """The spec fields that replace each budget's bounds, by `namespace/name`, and notes on the assumptions made."""
 
     bounds: dict[str, dict[str, Any]]
     notes: tuple[str, ...]
@@ -82,7 +82,7 @@ def is_healthy(pod: WorkloadPod) -> bool:
 def import_budgets(
     budgets: Iterable[ExportedBudget], pods: Iterable[WorkloadPod], simulated: Collection[str]
 ) -> ImportedBudgets:
-    """Translate the budgets that cover a simulated pod. `pods` are all exported ones, `simulated` the keys of some."""
+    """Translate the budgets that cover a simulated pod. `pods` is the whole export; `simulated` has pod keys."""
     by_namespace: dict[str, list[WorkloadPod]] = defaultdict(list)
     for pod in pods:
         by_namespace[pod.metadata.namespace].append(pod)
@@ -145,7 +145,7 @@ def _assumptions(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> Iter
     if budget.has_failed:
         yield "the disruption controller cannot calculate it (SyncFailed); assuming that it keeps allowing no eviction"
     elif status is None:
-        yield "no current status; assuming that its controllers can be scaled and want as many replicas as they have pods"
+        yield "no current status; assuming that its controllers are scalable and want one replica per existing pod"
     elif status.current_healthy != healthy:
         yield "its status and the exported pods differ in the number of healthy pods; assuming that the status is right"
     elif status.current_healthy < (status.expected_pods or 0):

@@ -20,6 +20,6 @@ def install(cluster: Cluster) -> Path:
     """
     manifests = DEPLOY / "cluster"
     if not manifests.is_dir():
-        raise FileNotFoundError(f"There are no manifests at {manifests}: run from a checkout of the repository.")
+        raise FileNotFoundError(f"No manifests found at {manifests}; run from a checkout of the repository.")
     cluster.apply(manifests)
     return cluster.service_account_kubeconfig(NAMESPACE, SERVICE_ACCOUNT)

@@ -25,7 +25,7 @@ _RESOURCES = {
 
 @dataclass(frozen=True, slots=True)
 class Later:
-    """Manifests, and the virtual second at which they are applied. `file` is as it was given."""
+    """Manifests, and the virtual second at which they are applied. `file` is the path that the user gave."""
 
     at: float
     file: str
@@ -37,22 +37,22 @@ def read_later(texts: Iterable[str]) -> tuple[Later, ...]:
 
     Raises:
         ValueError: a value is not FILE@TIME; the message says how to fix it.
-        ManifestError: as `read_manifests`.
+        ManifestError: a file is invalid, or has no NodeWright or policy.
     """
     found = []
     for text in texts:
         file, mark, time = text.rpartition("@")
         if not mark or not file:
-            raise ValueError(f"{text!r} is not FILE@TIME, as new.yaml@5m")
+            raise ValueError(f"{text!r} is not FILE@TIME, such as new.yaml@5m")
         try:
             at = parse_duration(time) / SECOND
         except DurationError as error:
             raise ValueError(f"{text!r}: {error}") from None
         if at <= 0:
-            raise ValueError(f"{text!r}: TIME must be above 0; what is there from the start is a FILE of its own")
+            raise ValueError(f"{text!r}: TIME must be above 0; to apply a file at the start, pass it as an argument")
         manifests = read_manifests([file], needs_nodewright=False)
         if not manifests.documents:
-            raise ManifestError(f"there is no NodeWright and no policy in {file}; give a manifest with one")
+            raise ManifestError(f"{file} contains no NodeWright and no policy; pass a manifest that has one")
         found.append(Later(at, file, manifests))
     return tuple(sorted(found, key=lambda later: later.at))
 
@@ -72,7 +72,7 @@ class Applying:
         """Create or replace the object.
 
         Raises:
-            ManifestError: the API server, or admission, refuses it.
+            ManifestError: the API server or admission rejects it.
         """
         resource = _RESOURCES[document.kind]
         path = resource.path(name=document.name)
@@ -89,7 +89,7 @@ class Applying:
         answer = self._server.handle(request)
         if answer.status >= 300:
             message = msgspec.json.decode(answer.body).get("message", answer.status)
-            raise ManifestError(document.told("", f"the API server would refuse it: {message}"))
+            raise ManifestError(document.told("", f"the API server would reject it: {message}"))
         self._last[document.kind, document.name] = document.fields["metadata"]
 
     def _check_uninstalls(self, document: Document, live: Mapping[str, Any]) -> None:
@@ -103,7 +103,7 @@ class Applying:
         nodes = {node.name: node for node in msgspec.json.decode(answer.body, type=_Nodes).items}
         held = holders(document.name, nodes.values())
         faults = [
-            document.told(fault.path, f"admission would refuse it: {fault}")
+            document.told(fault.path, f"admission would reject it: {fault}")
             for fault in update_faults(before, after, held, nodes)
         ]
         if faults:

@@ -20,6 +20,7 @@ from nodewright.model.objects import Node
 from nodewright.words import counted, shortened
 
 Labels = dict[str, str]
+_COMMAND: Final = "kubectl get nodes -o json"
 _PACKAGES_A_GIB: Final = 8_000
 _PACKAGES_A_MINUTE: Final = 5_000
 """The approximate cost of simulating packages (`python -m tests.benchmarks.simulation`)."""
@@ -38,7 +39,7 @@ class MadeNodes:
     items: tuple[dict[str, Any], ...]
     notes: tuple[str, ...] = ()
     silent: frozenset[str] = field(default_factory=frozenset)
-    """Nodes whose kubelet does not answer: they were not Ready."""
+    """The nodes that were not Ready in the export. They get no kubelet."""
 
     @property
     def names(self) -> list[str]:
@@ -49,7 +50,7 @@ class MadeNodes:
 def make_nodes(
     count: int, specs: Mapping[str, NodeWrightSpec], policies: Mapping[str, DeploymentPolicySpec]
 ) -> MadeNodes:
-    """`count` nodes whose labels make each spec select some of them.
+    """Generate `count` nodes, labelled so that each spec selects some of them.
 
     Raises:
         NodesError: `count` is not 1 to 10,000.
@@ -57,9 +58,9 @@ def make_nodes(
     if count > MOST:
         packages = count * max(sum(len(spec.packages) for spec in specs.values()), 1)
         cost = f"about {packages // _PACKAGES_A_GIB + 1:,} GiB and {packages // _PACKAGES_A_MINUTE:,} minutes or more"
-        raise NodesError(f"{count} nodes would take {cost}; give 1 to {MOST}")
+        raise NodesError(f"{count} nodes would take {cost}; use 1 to {MOST}")
     if count < 1:
-        raise NodesError(f"{count} nodes cannot be simulated; give 1 to {MOST}")
+        raise NodesError(f"{count} nodes cannot be simulated; use 1 to {MOST}")
     groups, unfit = _groups(specs)
     width = max(4, len(str(count)))
     labels_of: list[Labels] = []
@@ -82,21 +83,21 @@ def read_nodes(text: str) -> MadeNodes:
     not Ready does not respond.
 
     Raises:
-        NodesError: the text is something else.
+        NodesError: the text is not a valid export of nodes.
     """
     try:
         found = objects_in(text, plural="Nodes")
     except ObjectsError as error:
-        raise NodesError(f"{error}; make it with `kubectl get nodes -o json`") from None
+        raise NodesError(f"{error}; export it with `kubectl get nodes -o json`") from None
     items, silent = [], set()
     for raw in found:
         metadata = raw.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         if raw.get("kind", "Node") != "Node":
             kind = f"of kind {raw['kind']!r}" if raw["kind"] else "without a kind"
-            raise NodesError(f"has an object {kind}; make it with `kubectl get nodes -o json`")
+            raise NodesError(f"has an object {kind}; export it with `kubectl get nodes -o json`")
         if not name or not isinstance(name, str):
-            raise NodesError("has a Node without a name; make it with `kubectl get nodes -o json`")
+            raise NodesError("has a Node without a name; export it with `kubectl get nodes -o json`")
         _check_shape(name, raw)
         items.append(_checked(name, _cleaned(raw)))
         if not _is_ready(raw):
@@ -106,13 +107,13 @@ def read_nodes(text: str) -> MadeNodes:
     if len(items) > MOST:
         raise NodesError(f"has {len(items)} nodes; at most {MOST} can be simulated")
     if len({item["metadata"]["name"] for item in items}) < len(items):
-        raise NodesError("has a node twice")
-    notes = [f"{counted(len(items), 'node')} as they were read"]
+        raise NodesError("has two nodes with the same name")
+    notes = [f"imported {counted(len(items), 'node')}"]
     carried = sum(1 for item in items if item["metadata"]["annotations"])
     if carried:
-        notes.append(f"NodeWright's annotations on {counted(carried, 'node')}: the operator goes on from them")
+        notes.append(f"the operator resumes from the NodeWright annotations on {counted(carried, 'node')}")
     if silent:
-        notes.append(f"not Ready, so nothing that is started there will run: {shortened(sorted(silent), 5)}")
+        notes.append(f"nothing runs on nodes that are not Ready: {shortened(sorted(silent), 5)}")
     return MadeNodes(tuple(items), tuple(notes), frozenset(silent))
 
 
@@ -129,9 +130,9 @@ def _check_shape(name: str, raw: Mapping[str, Any]) -> None:
     ):
         if value is not None and not isinstance(value, shape):
             wanted = "an object" if shape is dict else "a list"
-            raise NodesError(f"node {name}: {where} is not {wanted}; make it with `kubectl get nodes -o json`")
+            raise NodesError(f"node {name}: {where} is not {wanted}; export it with `kubectl get nodes -o json`")
     if not all(isinstance(each, dict) for each in status.get("conditions") or ()):
-        raise NodesError(f"node {name}: status.conditions has no objects; make it with `kubectl get nodes -o json`")
+        raise NodesError(f"node {name}: a status.conditions item is not an object; export it with `{_COMMAND}`")
 
 
 def _checked(name: str, item: dict[str, Any]) -> dict[str, Any]:
@@ -139,7 +140,7 @@ def _checked(name: str, item: dict[str, Any]) -> dict[str, Any]:
     try:
         msgspec.convert(item, Node)
     except msgspec.ValidationError as error:
-        raise NodesError(f"node {name}: {error}; make it with `kubectl get nodes -o json`") from None
+        raise NodesError(f"node {name}: {error}; export it with `kubectl get nodes -o json`") from None
     return item
 
 
@@ -149,7 +150,7 @@ _Group = tuple[list[LabelSelector], list[str]]
 
 
 def _groups(specs: Mapping[str, NodeWrightSpec]) -> tuple[list[_Group], list[str]]:
-    """Selectors that a node can satisfy together, with the names of their CRs; and the CRs that no node can satisfy."""
+    """Group the selectors that one node can satisfy together. Also return the NodeWrights that no node can match."""
     groups: list[_Group] = []
     unfit = []
     for name, spec in specs.items():
@@ -168,7 +169,7 @@ def _groups(specs: Mapping[str, NodeWrightSpec]) -> tuple[list[_Group], list[str
 
 
 def labels_for(selectors: Sequence[LabelSelector], turn: int) -> Labels | None:
-    """Labels that satisfy all of them, or None. `turn` chooses among the values of an In."""
+    """Return labels that satisfy all selectors, or None. `turn` chooses among the values of an `In`."""
     wanted: Labels = {}
     choices: list[tuple[str, tuple[str, ...]]] = []
     for selector in selectors:
@@ -214,7 +215,7 @@ def _with_compartment(
     policies: Mapping[str, DeploymentPolicySpec],
     number: int,
 ) -> Labels:
-    """The labels with those of the compartment whose turn it is, if the node can have them."""
+    """Add the labels of the next compartment in turn, unless they conflict with the node's selectors."""
     labels = own
     for name in names:
         policy = policies.get(specs[name].deployment_policy)
@@ -235,11 +236,11 @@ def _told(labels_of: Sequence[Labels]) -> str:
         kind = tuple(sorted(labels.items()))
         kinds[kind] = kinds.get(kind, 0) + 1
     if set(kinds) == {()}:
-        return f"{counted(len(labels_of), 'node')}; the nodeSelectors ask for no label"
+        return f"{counted(len(labels_of), 'node')}; the nodeSelectors require no labels"
     parts = [
         f"{count} with {', '.join(f'{k}={v}' for k, v in kind) or 'none'}" for kind, count in list(kinds.items())[:6]
     ]
-    parts += [f"{len(kinds) - 6} kinds more"] if len(kinds) > 6 else []
+    parts += [counted(len(kinds) - 6, "more combination")] if len(kinds) > 6 else []
     return f"{counted(len(labels_of), 'node')} with labels taken from the nodeSelectors: {'; '.join(parts)}"
 
 

@@ -23,14 +23,14 @@ COMMAND: Final = "kubectl get pods,pdb -A -o json"
 MOST: Final = 100_000
 NAMESPACE: Final = "workloads"
 SCALED: Final = {"ReplicaSet": "replicasets", "Deployment": "deployments", "StatefulSet": "statefulsets"}
-"""Owners that a disruption budget counts by; they are made with as many replicas as they have pods here."""
+"""The owner kinds whose replicas a budget counts. Each is created with as many replicas as it has simulated pods."""
 _OTHERS: Final = "simulated.example/v1"
 """The API version given to all other owners, so that the garbage collector leaves their pods alone."""
 _KEPT_ANNOTATIONS: Final = ("kubernetes.io/config.mirror", keys.NON_INTERRUPTIBLE)
 _NEVER_MOUNTED: Final = {"name": "pending", "configMap": {"name": "simulated-pending"}}
 """A volume whose ConfigMap does not exist keeps a pod Pending."""
 _NEVER_READY: Final = {"conditionType": "simulated.example/ready"}
-"""A readiness gate that nothing opens keeps a running pod from becoming Ready."""
+"""A readiness gate that is never met keeps a running pod from becoming Ready."""
 
 
 class PodsError(ValueError):
@@ -50,20 +50,20 @@ class MadePods:
 
     @property
     def namespaces(self) -> list[str]:
-        """All that are needed."""
+        """The namespaces that must be created."""
         items = (*self.owners, *self.budgets, *self.pods)
         return sorted({item["metadata"]["namespace"] for item in items} - {"default", "kube-system"})
 
 
 def make_pods(count: int, nodes: Sequence[str]) -> MadePods:
-    """`count` pods a node, all of one ReplicaSet, of which a budget allows a tenth to be away at a time.
+    """Generate `count` pods per node in one ReplicaSet, with a budget that lets 10% be unavailable.
 
     Raises:
         PodsError: `count` is not 1 to 250, or there are too many.
     """
     total = count * len(nodes)
     if not 1 <= count <= 250 or total > MOST:
-        raise PodsError(f"{count} pods a node cannot be simulated; give 1 to 250, and at most {MOST} in all")
+        raise PodsError(f"{count} pods per node cannot be simulated; use 1 to 250, and at most {MOST} in total")
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
     pods = []
     for index, node in enumerate(node for node in nodes for _ in range(count)):
@@ -75,7 +75,10 @@ def make_pods(count: int, nodes: Sequence[str]) -> MadePods:
         }
         pods.append(_pod(meta, {"nodeName": node}))
     budget = _budget("web", NAMESPACE, {"maxUnavailable": "10%", "selector": {"matchLabels": {"app": "web"}}})
-    note = f"{counted(count, 'pod')} on each node, of one ReplicaSet whose PodDisruptionBudget {NAMESPACE}/web lets a tenth of them be away"
+    note = (
+        f"{counted(count, 'pod')} on each node, in one ReplicaSet; "
+        f"PodDisruptionBudget {NAMESPACE}/web lets 10% of all pods be unavailable"
+    )
     return MadePods((_owner("ReplicaSet", "web", NAMESPACE, total),), (budget,), tuple(pods), (note,))
 
 
@@ -87,18 +90,18 @@ def job_pod(name: str, node: str, *, labels: Mapping[str, str], annotations: Map
 
 
 def read_pods(text: str, nodes: Sequence[str]) -> MadePods:
-    """The pods and budgets of `kubectl get pods,pdb -A -o json` that are on these nodes.
+    """Read the output of `kubectl get pods,pdb -A -o json`. Keep the budgets, and the pods on these nodes.
 
     Raises:
-        PodsError: it is something else, or its running pods are all on other nodes.
+        PodsError: the text is not a valid export, or its running pods are all on other nodes.
     """
     try:
         found = objects_in(text, plural="Pods")
     except ObjectsError as error:
-        raise PodsError(f"{error}; make it with `{COMMAND}`") from None
+        raise PodsError(f"{error}; export it with `{COMMAND}`") from None
     strange = next((item for item in found if item.get("kind") not in ("Pod", "PodDisruptionBudget")), None)
     if strange is not None:
-        raise PodsError(f"has a {strange.get('kind', 'thing without a kind')}; make it with `{COMMAND}`")
+        raise PodsError(f"has a {strange.get('kind', 'document without a kind')}; export it with `{COMMAND}`")
     pods = [(_view(item, WorkloadPod), item) for item in found if item["kind"] == "Pod"]
     budgets = [(_view(item, ExportedBudget), item) for item in found if item["kind"] == "PodDisruptionBudget"]
     known = set(nodes)
@@ -107,14 +110,14 @@ def read_pods(text: str, nodes: Sequence[str]) -> MadePods:
     if not running:
         return MadePods(notes=("there are no running workload pods, so drains have nothing to evict",))
     if not here:
-        raise PodsError("has no pod on any of the nodes; give the same cluster's nodes with --nodes-from")
+        raise PodsError("has no pod on any of the nodes; pass the same cluster's nodes with --nodes-from")
     if len(here) > MOST:
         raise PodsError(f"has {len(here)} pods; at most {MOST} can be simulated")
     exported, simulated = [pod for pod, _ in pods], [pod for pod, _ in here]
     imported = import_budgets((budget for budget, _ in budgets), exported, {pod.key for pod in simulated})
     bodies = [_imported_pod(pod, raw) for pod, raw in here]
     notes = (
-        f"{counted(len(here), 'pod')} and {counted(len(budgets), 'PodDisruptionBudget')} as they were read",
+        f"imported {counted(len(here), 'pod')} and {counted(len(budgets), 'PodDisruptionBudget')}",
         *_assumptions(exported, simulated, known),
         *imported.notes,
     )
@@ -123,16 +126,16 @@ def read_pods(text: str, nodes: Sequence[str]) -> MadePods:
 
 
 def _view(raw: Mapping[str, Any], type_: type[View]) -> View:
-    """The object as the operator reads it."""
+    """Decode the object as the operator does."""
     meta, _, _ = (_part(raw, key) for key in ("metadata", "spec", "status"))
     name, namespace = meta.get("name"), meta.get("namespace")
     if not isinstance(name, str) or not isinstance(namespace, str) or not name or not namespace:
-        raise PodsError(f"has a {raw['kind']} without name or namespace; make it with `{COMMAND}`")
+        raise PodsError(f"has a {raw['kind']} without a name or namespace; export it with `{COMMAND}`")
     try:
         return msgspec.convert(raw, type_)
     except msgspec.ValidationError as error:
         kind = "pod" if raw["kind"] == "Pod" else raw["kind"]
-        raise PodsError(f"{kind} {namespace}/{name}: {error}; make it with `{COMMAND}`") from None
+        raise PodsError(f"{kind} {namespace}/{name}: {error}; export it with `{COMMAND}`") from None
 
 
 def _is_running(pod: WorkloadPod) -> bool:
@@ -145,7 +148,7 @@ def _is_stage(pod: WorkloadPod) -> bool:
 
 
 def _assumptions(exported: Sequence[WorkloadPod], simulated: Sequence[WorkloadPod], nodes: Set[str]) -> Iterator[str]:
-    """What the simulation cannot know about these pods, and what it assumes instead."""
+    """Yield a note for each assumption that the simulation makes about these pods."""
     yield (
         "assuming that an evicted pod is replaced within seconds on any node that its nodeSelector and tolerations "
         "allow; capacity, affinity, a nodeName in its template and volumes are not simulated"
@@ -160,7 +163,7 @@ def _assumptions(exported: Sequence[WorkloadPod], simulated: Sequence[WorkloadPo
             pod for pod in simulated if is_healthy(pod) and not pod.ready
         ],
         "not scheduled: assuming that they stay pending": [pod for pod in staying if not pod.spec.node_name],
-        "on other nodes left out: assuming that they stay as they are, budgets count them": [
+        "on nodes outside the simulation: assuming that they do not change; budgets still count them": [
             pod for pod in staying if pod.spec.node_name and pod.spec.node_name not in nodes
         ],
         "terminating: assuming that they end before a drain waits for them": [
@@ -173,7 +176,7 @@ def _assumptions(exported: Sequence[WorkloadPod], simulated: Sequence[WorkloadPo
 
 
 def _imported_pod(seen: WorkloadPod, raw: Mapping[str, Any]) -> Body:
-    """A pod that a drain and a budget see as they see the real one."""
+    """Build a pod that drains and budgets treat like the exported one."""
     meta, spec = _part(raw, "metadata"), _part(raw, "spec")
     kept = {
         "name": seen.metadata.name,
@@ -202,7 +205,7 @@ def _imported_pod(seen: WorkloadPod, raw: Mapping[str, Any]) -> Body:
 
 
 def _imported_budget(budget: ExportedBudget, raw: Mapping[str, Any], bounds: Body | None) -> Body:
-    """The budget with its translated bounds. One that covers no simulated pod has none, and keeps its own."""
+    """Build the budget with its translated `bounds`. One that covers no simulated pod keeps its original bounds."""
     spec = _part(raw, "spec")
     kept = ("selector", "unhealthyPodEvictionPolicy", *(() if bounds else ("minAvailable", "maxUnavailable")))
     fields = {key: spec[key] for key in kept if spec.get(key) is not None}
@@ -212,7 +215,7 @@ def _imported_budget(budget: ExportedBudget, raw: Mapping[str, Any], bounds: Bod
 def _part(raw: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     found = raw.get(key) or {}
     if not isinstance(found, dict):
-        raise PodsError(f"has a {raw.get('kind')} whose {key} is no object; make it with `{COMMAND}`")
+        raise PodsError(f"has a {raw.get('kind')} whose {key} is not an object; export it with `{COMMAND}`")
     return found
 
 
@@ -229,7 +232,7 @@ def _reference(raw: Mapping[str, Any]) -> Body:
 
 
 def _owners(pods: Sequence[Body]) -> list[Body]:
-    """The scaled owners, with as many replicas as they have pods."""
+    """Build the scalable owners, each with as many replicas as it has pods."""
     replicas = Counter(
         (one["kind"], one["name"], pod["metadata"]["namespace"])
         for pod in pods

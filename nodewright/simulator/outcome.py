@@ -35,7 +35,7 @@ class Ending(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StageFigures:
-    """All attempts at one stage of one package; durations in virtual seconds, of successful attempts."""
+    """Statistics of one stage of one package. Durations are those of successful attempts, in virtual seconds."""
 
     package: str
     version: str
@@ -48,7 +48,7 @@ class StageFigures:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
-    """Attempts at one stage of one package that ended in the same way, wherever that was."""
+    """The attempts at one stage of one package that failed in the same way, across all nodes."""
 
     package: str
     version: str
@@ -62,7 +62,7 @@ class Failure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unfinished:
-    """A node that is not complete, and why. `since` in virtual seconds."""
+    """A node that is not complete, and why. `since` is in virtual seconds."""
 
     node: str
     status: str
@@ -71,23 +71,23 @@ class Unfinished:
     release: str
     since: float
     failures: tuple[Span, ...]
-    """The attempts that failed there."""
+    """The failed attempts on this node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CrOutcome:
-    """One NodeWright."""
+    """The result of one NodeWright's rollout."""
 
     name: str
     status: str
     conditions: tuple[Mapping[str, Any], ...]
-    """Those that are true, and Ready."""
+    """The Ready condition, and all other conditions that are True."""
     finished_at: float | None
-    """When its last node became complete; None if one is not."""
+    """When its last node became complete; None if any node is incomplete."""
     counts: Mapping[str, int]
     batches: tuple[Batch, ...]
     sizes: Mapping[str, tuple[int, ...]]
-    """By compartment, how many nodes went last in each of its batches."""
+    """The batch sizes of each compartment. A node counts only in its latest batch."""
     stages: tuple[StageFigures, ...]
     failures: tuple[Failure, ...]
     unfinished: tuple[Unfinished, ...]
@@ -96,18 +96,18 @@ class CrOutcome:
 
     @property
     def nodes(self) -> int:
-        """How many it selected."""
+        """The number of selected nodes."""
         return sum(self.counts.values())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BudgetOutcome:
-    """A PodDisruptionBudget that held drains: on which nodes, in the order of their first refusal, and for how long."""
+    """A PodDisruptionBudget that blocked drains. `nodes` is in the order of their first denied eviction."""
 
     name: str
     nodes: tuple[str, ...]
     seconds: float
-    """The longest that it held one node."""
+    """The longest time for which it blocked one node."""
     total: float
     still: tuple[str, ...]
     """The nodes that it holds at the end."""
@@ -121,14 +121,14 @@ class Outcome:
     nodes: int
     ending: Ending
     seconds: float
-    """Virtual, until the last thing that happened."""
+    """The virtual seconds until the last change."""
     crs: tuple[CrOutcome, ...]
     played: float = 0.0
     """The virtual seconds until the simulation ended. It exceeds `seconds` if the end was idle."""
     budgets: tuple[BudgetOutcome, ...] = ()
-    """Those that held something, the longest first."""
+    """The budgets that blocked a drain, the longest first."""
     edits: tuple[tuple[float, str], ...] = ()
-    """When manifests were applied in the middle, and which."""
+    """The time and file of each `--then`."""
     notes: tuple[str, ...] = ()
     unused_rules: tuple[str, ...] = ()
     """The `--fail` rules that matched nothing."""
@@ -142,11 +142,11 @@ class Outcome:
 
     @property
     def finished_at(self) -> float | None:
-        """When the last node became complete; None if one did not."""
+        """When the last node became complete; None if the rollout is incomplete."""
         return self.seconds if self.ending is Ending.COMPLETE else None
 
     def to_plain(self) -> dict[str, Any]:
-        """JSON values; the same seed gives the same."""
+        """Return the outcome as JSON values. The same seed gives the same result."""
         return {
             "format": FORMAT,
             "seed": self.seed,
@@ -277,7 +277,7 @@ def cr_outcome(
 
 
 def budget_outcomes(timeline: Timeline, end: float) -> tuple[BudgetOutcome, ...]:
-    """The budgets that held drains; `end` is when the simulation ended."""
+    """Return the budgets that blocked drains. `end` is when the simulation ended."""
     by_name: dict[str, list[Hold]] = {}
     for hold in timeline.holds:
         by_name.setdefault(hold.budget, []).append(hold)
@@ -316,7 +316,7 @@ def _figures(spans: Iterable[Span]) -> Iterable[StageFigures]:
 
 
 def _failures(spans: Iterable[Span]) -> Iterable[Failure]:
-    """Those of most nodes first."""
+    """Group the failed attempts. The groups with the most nodes come first."""
     groups: dict[tuple[str, str, str, str], list[Span]] = {}
     for span in sorted((member for member in spans if member.failed), key=lambda member: (member.start, member.node)):
         groups.setdefault((span.package, span.version, span.stage, span.outcome), []).append(span)

@@ -1,8 +1,8 @@
-"""``python -m nodewright.simulator.playground``: a cluster to play with, or a rollout to watch.
+"""Runs a local cluster with simulated nodes and the operator, for trying out NodeWright.
 
-Starts a real control plane (or takes the cluster of ``--kubeconfig``), simulated nodes, and the operator under the token of its own
-service account. Without more it prints how to reach the cluster and stays until Ctrl-C. With ``--demo`` it applies the sample, shows the
-rollout until it is complete and ends with exit code 0; 1 with the reason when that does not happen in time or a process ends.
+It starts a real control plane, or uses the cluster of --kubeconfig. The operator runs under its own service account.
+By default, it prints how to reach the cluster and runs until Ctrl-C. With --demo, it applies the sample, shows the
+rollout, and exits with 0 on completion. It exits with 1 if the rollout takes too long or a process ends.
 """
 
 import argparse
@@ -30,6 +30,7 @@ from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.installation import DEPLOY, install
 from nodewright.simulator.processes import ProcessError, Processes
 from nodewright.simulator.rollout_view import RolloutView, summary
+from nodewright.words import counted
 
 SAMPLE: Final = DEPLOY / "samples" / "demo.yaml"
 _POLL_SECONDS: Final = 0.5
@@ -37,11 +38,11 @@ _FAILURES: Final = (BuildError, ControlPlaneError, KeeperError, ProcessError, Fi
 
 
 class RolloutError(RuntimeError):
-    """The rollout did not complete; the message says how far it came."""
+    """The rollout did not complete; the message says how far it got."""
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Parses the command line and runs; the process's exit code."""
+    """Parse the command line, run, and return the exit code."""
     options = _parser().parse_args(arguments)
     console = PlainConsole()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -62,7 +63,7 @@ def _run(options: argparse.Namespace, console: Console, stack: contextlib.ExitSt
     processes = stack.enter_context(Processes())
     running = ["operator"]
     if options.nodes:
-        console.print(f"Starting {options.nodes} simulated nodes and the operator …")
+        console.print(f"Starting {counted(options.nodes, 'simulated node')} and the operator …")
         step = ["--step-seconds", str(options.step_seconds)]
         rules = [argument for rule in options.rule for argument in ("--rule", rule)]
         logs = ["--serve-logs"] if options.kubeconfig is None else []  # another cluster cannot reach this machine
@@ -84,7 +85,7 @@ def _cluster(options: argparse.Namespace, console: Console) -> ControlPlane | Ex
 
 
 def _stay(cluster: Cluster, processes: Processes, running: list[str], console: Console) -> None:
-    """Says how to reach the cluster, then waits for Ctrl-C."""
+    """Print how to reach the cluster, then wait for Ctrl-C."""
     lines = [
         "",
         "In another terminal:",
@@ -98,7 +99,7 @@ def _stay(cluster: Cluster, processes: Processes, running: list[str], console: C
         "  kubectl nodewright package logs drivers",
         f"  tail -f {processes.log('operator')}",
         "",
-        "Ctrl-C ends all of it.",
+        "Press Ctrl-C to stop the playground.",
     ]
     console.print("\n".join(lines), soft_wrap=True, markup=False)
     while True:
@@ -123,8 +124,8 @@ def _watch_rollout(
             if time.monotonic() - began > within:
                 raise RolloutError(_how_far(demo, processes, within))
             time.sleep(_POLL_SECONDS)
-    nodes = len(demo["status"]["nodeStatus"])
-    console.print(f"The rollout is complete on {nodes} nodes after {time.monotonic() - began:.0f} s.", style="green")
+    nodes = counted(len(demo["status"]["nodeStatus"]), "node")
+    console.print(f"The rollout is complete on {nodes} after {time.monotonic() - began:.0f} s.", style="green")
 
 
 def _is_complete(nodewright: Mapping[str, Any]) -> bool:
@@ -153,7 +154,7 @@ def _count(text: str) -> int:
 
 def _file(text: str) -> Path:
     if not Path(text).is_file():
-        raise argparse.ArgumentTypeError(f"there is no file {text}")
+        raise argparse.ArgumentTypeError(f"file not found: {text}")
     return Path(text)
 
 
@@ -169,20 +170,12 @@ def _rule(text: str) -> str:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m nodewright.simulator.playground", description=__doc__)
     add = parser.add_argument
-    add(
-        "--demo", action="store_true", help="apply deploy/samples/demo.yaml, watch its rollout, end when it is complete"
-    )
-    add("--nodes", type=_count, default=20, help="simulated nodes (default 20; 0 with a cluster that has nodes)")
-    add(
-        "--kubeconfig",
-        type=_file,
-        help="of an administrator of another cluster (kind) to use instead of a new control plane",
-    )
+    add("--demo", action="store_true", help="apply deploy/samples/demo.yaml, watch its rollout, and exit")
+    add("--nodes", type=_count, default=20, help="number of simulated nodes (default 20); 0 if the cluster has nodes")
+    add("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
     add("--step-seconds", type=float, default=0.5, help="how long a simulated container runs (default 0.5)")
-    add(
-        "--rule", type=_rule, action="append", default=[], help="a behaviour rule of the simulated kubelets; repeatable"
-    )
-    add("--within", type=float, default=300.0, help="with --demo: seconds until it counts as failed (default 300)")
+    add("--rule", type=_rule, action="append", default=[], help="rule for the simulated kubelets; repeatable")
+    add("--within", type=float, default=300.0, help="timeout of --demo, in seconds (default 300)")
     return parser
 
 

@@ -17,7 +17,7 @@ def parse_domains(texts: Sequence[str], nodes: int) -> dict[str, int]:
         if not is_qualified_name(key) or not count.isdecimal() or len(count) > 9:
             raise NodesError(f"{text!r} is not a label key and a number, such as topology.kubernetes.io/zone=3")
         if not 1 <= int(count) <= nodes:
-            raise NodesError(f"{text!r}: {counted(nodes, 'node')} make 1 to {nodes} domains; change it or --nodes")
+            raise NodesError(f"{text!r}: the number of domains must be from 1 to the number of nodes ({nodes})")
         found[key] = int(count)
     return found
 
@@ -25,7 +25,7 @@ def parse_domains(texts: Sequence[str], nodes: int) -> dict[str, int]:
 def with_policy_labels(
     nodes: MadeNodes, policies: Sequence[Maintenance], domains: Mapping[str, int], selectors: Collection[LabelSelector]
 ) -> MadeNodes:
-    """Label the nodes. Policies that exclude each other share them; the NodeWrights' `selectors` lose none."""
+    """Label the nodes without breaking a match of `selectors`. Policies that exclude each other split the nodes."""
     items, total = [], len(nodes.items)
     for number, item in enumerate(nodes.items):
         labels = {**item["metadata"]["labels"], **{key: _domain(key, n, number, total) for key, n in domains.items()}}
@@ -40,7 +40,7 @@ def with_policy_labels(
 
 
 def policy_notes(nodes: MadeNodes, policies: Sequence[Maintenance]) -> Iterator[str]:
-    """Say how many nodes and domains each policy has."""
+    """Yield a note for each policy, with its number of nodes and domains."""
     for policy in policies:
         selected: list[Labels] = [
             labels for item in nodes.items if policy.selects(labels := item["metadata"]["labels"])
@@ -49,12 +49,12 @@ def policy_notes(nodes: MadeNodes, policies: Sequence[Maintenance]) -> Iterator[
         if selected and policy.spec is not None and policy.spec.topology is not None:
             key = policy.spec.topology.key
             values = {labels[key] for labels in selected if key in labels}
-            alone = f"; none has the label {key}, so each is a domain of its own (see --domains)"
+            alone = f"; none has the label {key}, so each node is its own domain (see --domains)"
             text += f" in {counted(len(values), 'domain')}" if values else alone
         yield text
 
 
 def _domain(key: str, count: int, number: int, total: int) -> str:
-    """Neighbors share a domain: `zone-1` has the first nodes."""
+    """Return the node's domain. Consecutive nodes share one, so `zone-1` has the first nodes."""
     word = key.rpartition("/")[2].rpartition(".")[2][:40].lstrip("-_")
     return f"{word}-{number * count // total + 1:0{len(str(count))}d}"

@@ -27,7 +27,7 @@ class ProcessError(RuntimeError):
 
 
 class Processes:
-    """Processes by name. A context manager: at its end they get SIGTERM in reverse order of start, then SIGKILL."""
+    """A context manager for named processes. On exit they get SIGTERM in reverse start order, then SIGKILL."""
 
     def __init__(self) -> None:
         self._folder = Path(tempfile.mkdtemp(prefix="nodewright-processes-"))
@@ -120,7 +120,7 @@ class Processes:
         for name in names:
             code = self.exit_code(name)
             if code is not None:
-                raise ProcessError(f"{name} ended with code {code}.\n{self.log_tail(name)}")
+                raise ProcessError(f"{name} exited with code {code}.\n{self.log_tail(name)}")
 
     def kill(self, name: str) -> None:
         """Kill the process with SIGKILL and wait until it is gone."""

@@ -14,6 +14,8 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
+from nodewright.words import counted
+
 _STYLES: Final = {
     "complete": "green",
     "in_progress": "cyan",
@@ -48,7 +50,7 @@ class RolloutView:
             self._live.stop()
 
     def show(self, nodewright: Mapping[str, Any]) -> None:
-        """Shows the object as it is now."""
+        """Show the NodeWright's current status."""
         elapsed = time.monotonic() - self._began
         if self._live is not None:
             self._live.update(_table(nodewright, elapsed), refresh=True)
@@ -60,7 +62,7 @@ class RolloutView:
 
 
 def summary(nodewright: Mapping[str, Any]) -> str:
-    """The object's status in one line: ``in_progress, 10/20 nodes complete; drivers apply in_progress on 5``."""
+    """Format the status: ``in_progress, 10/20 nodes complete; drivers apply in_progress on 5``."""
     status = nodewright.get("status", {})
     nodes = status.get("nodeStatus", {})
     complete = sum(1 for value in nodes.values() if value == "complete")
@@ -100,7 +102,7 @@ def _table(nodewright: Mapping[str, Any], elapsed: float) -> Group:
 def _entry(entry: Mapping[str, Any] | None) -> Text:
     if entry is None:
         return Text("-", style="dim")
-    restarts = f" ({entry['restarts']} restarts)" if entry.get("restarts") else ""
+    restarts = f" ({counted(entry['restarts'], 'restart')})" if entry.get("restarts") else ""
     return Text(f"{entry['stage']} {entry['state']}{restarts}", style=_STYLES.get(entry["state"], ""))
 
 

@@ -14,7 +14,7 @@ from nodewright.simulator.timeline import Saying, Timeline
 from nodewright.words import counted
 
 History = Sequence[tuple[float, Sequence[Maintenance]]]
-"""The policies in force from each second of the rollout on; the first entry is at 0."""
+"""Pairs of a time in the rollout and the policies in force from then on. The first time is 0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,7 +24,7 @@ class Schedule:
     start: float | None
     zone: str
     windows: int | None
-    """The windows in which work started; None if no policy has windows."""
+    """The number of windows in which work started; None if no policy has windows."""
     closed: tuple[tuple[Span, ...], ...]
     """The closed times of each group of nodes that have the same policies."""
     places: Mapping[str, tuple[int, str]]
@@ -36,14 +36,14 @@ class Schedule:
         return f"{moment:%a %Y-%m-%d %H:%M} {self.zone}"
 
     def summary(self, end: float | None) -> str:
-        """Say when the rollout ends; `end` is None if it does not."""
+        """Return a sentence on when the rollout ends. `end` is None if it never does."""
         windows = "" if self.windows is None else counted(self.windows, "window")
         if end is None:
             return f"Started on {self.date(0)}, the rollout does not end{windows and f'; it used {windows}'}."
         return f"Started on {self.date(0)}, the rollout ends on {self.date(end)}{windows and f' and needs {windows}'}."
 
     def to_plain(self, end: float | None) -> dict[str, Any]:
-        """JSON values; nothing without a start."""
+        """Return the schedule as JSON values. It is empty without a start time."""
         if self.start is None:
             return {}
         return {
@@ -88,7 +88,7 @@ def _closed(history: History, own: Sequence[Maintenance], start: float, end: flo
 
 
 def _windows_used(history: History, nodes: Mapping[str, Mapping[str, str]], timeline: Timeline, start: float) -> int:
-    """Count the distinct windows in which a node went into progress. Of several policies it is their overlap."""
+    """Count the distinct windows in which a node went into progress. Overlapping windows count as one."""
     used = set()
     for name, track in (each for tracks in timeline.tracks.values() for each in tracks.items()):
         for before, saying in pairwise([Saying(0.0, "unknown"), *track.sayings]):

@@ -1,4 +1,4 @@
-"""Plays what health checks read, and the person who approves. Checks pass unless a rule fails them (HLT-12)."""
+"""Simulates the inputs of health checks, and grants approvals. Checks pass unless a rule fails them (HLT-12)."""
 
 import asyncio
 import re
@@ -27,12 +27,12 @@ from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import Harm, HealthRule
 
 AMOUNT: Final = "8"
-"""What a node has of a checked resource that it does not report itself."""
+"""The default amount of a checked resource, for nodes that do not report it."""
 _APPROVAL: Final = re.compile(rf"{re.escape(keys.APPROVED)}=(\S+)")
 
 
 def health_notes(specs: Mapping[str, NodeWrightSpec]) -> tuple[str, ...]:
-    """Say what the simulation assumes."""
+    """Return notes on what the simulation assumes about health checks and approvals."""
     notes = []
     for name, spec in specs.items():
         if spec.health is not None and spec.health.checks:
@@ -86,7 +86,7 @@ class SimulatedHealth:
         self._approved: dict[str, str] = {}
         self._reports = 0
         self.denied: set[tuple[str, str]] = set()
-        """The hooks that deny, each with its node."""
+        """The (hook, node) pairs for which the hook denies."""
 
     def never_applied(self) -> list[str]:
         """Return the rules that matched nothing."""
@@ -140,7 +140,7 @@ class SimulatedHealth:
     def _report(self, cr: str, node: Node, check: Check, rule: HealthRule | None) -> None:
         now = rfc3339(self._cluster.clock.now().timestamp())
         self._reports += 1
-        # Pods and hooks are played in memory, so this condition is what triggers a reconcile.
+        # Pods and hooks are simulated in memory, so this condition is what triggers a reconcile.
         conditions = [{"type": "SimulatedHealth", "status": "True", "message": f"report {self._reports}"}]
         status: dict[str, Any] = {"conditions": conditions}
         if (wanted := check.condition) is not None:

@@ -26,7 +26,7 @@ interval would distort the rollout's times.
 """
 
 PROGRESS_SECONDS: Final = 60.0
-"""The interval of status writes that only show progress, which nothing reads here. Others are not delayed."""
+"""The interval between status writes that only report progress. Other status writes are not delayed."""
 
 
 Played = Callable[[Snapshot], Snapshot]
@@ -45,7 +45,7 @@ class PassWatcher(Protocol):
 
 
 class WatchedEngine:
-    """The engine of production. After each reconcile it reports the outcomes that changed to a watcher."""
+    """Wraps the production engine. After each reconcile it reports the outcomes that changed to a watcher."""
 
     def __init__(self, settings: PlanSettings, *, watcher: PassWatcher, played: Played = _as_it_is) -> None:
         self._engine = Engine(settings)
@@ -68,7 +68,7 @@ class WatchedEngine:
         return plan
 
     def forget(self, cr: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Drop the cached state of a deleted NodeWright."""
         self._engine.forget(cr)
         self._seen.pop(cr, None)
 
@@ -90,7 +90,7 @@ def real_operator(namespace: str, watcher: PassWatcher, played: Played = _as_it_
             engine=lambda planned: WatchedEngine(planned, watcher=watcher, played=played),
             progress_seconds=PROGRESS_SECONDS,
             calls_hooks=False,
-            events=SILENT,  # nobody reads them
+            events=SILENT,  # the simulation does not show events
         )
         chosen = Settings(
             namespace=namespace,
@@ -109,4 +109,4 @@ def real_operator(namespace: str, watcher: PassWatcher, played: Played = _as_it_
 
 
 def _never(code: int) -> None:
-    """A simulation does not end the process."""
+    """Ignore the request to exit, because a simulation must not end the process."""

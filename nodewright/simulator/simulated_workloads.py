@@ -30,7 +30,7 @@ _BUDGET: Final = re.compile(r"The disruption budget (\S+) (?:needs|is still)")
 
 
 class SimulatedWorkloads:
-    """`load` before the cluster starts, `run` until cancelled. Holds go into the timeline."""
+    """Call `load` before the cluster starts, then `run`. Blocked evictions are recorded in the timeline."""
 
     def __init__(
         self, server: ApiServer, client: EmbeddedClient, clock: Clock, made: MadePods, timeline: Timeline
@@ -41,7 +41,7 @@ class SimulatedWorkloads:
         self._pods = Informer(client, POD, Pod, clock=clock)
         self._nodes = Informer(client, NODE, Node, clock=clock)
         self._bodies: dict[str, Body] = {}
-        """What a pod was made of, by its UID."""
+        """The manifest of each pod, by UID."""
         self._waiting: list[Body] = []
         self._uids: dict[tuple[str, str, str], str] = {}
         self._count = 0
@@ -50,7 +50,7 @@ class SimulatedWorkloads:
         server.after = self._answered
 
     def load(self) -> None:
-        """Create everything. Raises RefusalError: what the API server would answer."""
+        """Create the namespaces, owners, budgets and pods. Raises RefusalError if the API server rejects one."""
         for name in self._made.namespaces:
             self._server.load({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
         for owner in self._made.owners:
@@ -91,7 +91,7 @@ class SimulatedWorkloads:
             for one in meta.get("ownerReferences") or ()
         ]
         made = self._server.load({**body, "metadata": {**meta, "ownerReferences": owners}})
-        if f"{meta['namespace']}/{meta['name']}" not in self._made.ends:  # a pod that ends is not made again
+        if f"{meta['namespace']}/{meta['name']}" not in self._made.ends:  # a pod that ends is not recreated
             self._bodies[made["metadata"]["uid"]] = body
 
     def _changed(self, change: Change[Pod]) -> None:
@@ -104,7 +104,7 @@ class SimulatedWorkloads:
         owner = controller_of(pod.metadata)
         kind = "" if owner is None else owner.kind
         if kind in ("StatefulSet", "DaemonSet") and change.new is not None:
-            return  # its replacement comes when it is gone
+            return  # it is replaced only after it is gone
         body = self._bodies.pop(pod.metadata.uid)
         if kind not in _NOT_MADE_AGAIN:
             self._waiting.append(body)
@@ -120,11 +120,11 @@ class SimulatedWorkloads:
             meta["name"] = f"{re.sub(r'-again-[0-9]+$', '', meta['name'])[:230]}-again-{self._count}"
         try:
             self._make({**body, "metadata": meta, "spec": {**body["spec"], "nodeName": node}})
-        except RefusalError:  # another of its name is still there
+        except RefusalError:  # a pod with that name still exists
             self._waiting.append(body)
 
     def _free_node(self, body: Body) -> str | None:
-        """The node with the fewest pods among those that a scheduler would take."""
+        """Return the eligible node with the fewest pods of the same owner, or None."""
         owners = body["metadata"].get("ownerReferences") or ()
         if any(one["kind"] == "DaemonSet" for one in owners):
             return str(body["spec"]["nodeName"])
@@ -173,7 +173,7 @@ class SimulatedWorkloads:
 
 
 def _holding_reboot(node: Node | None) -> set[tuple[str, str]]:
-    """The budgets that hold the node's reboot, each with a pod."""
+    """Return the (budget, pod) pairs that block the node's reboot."""
     annotations = node.metadata.annotations if node is not None else {}
     texts = (text for key, text in annotations.items() if key.startswith(keys.DRAIN_BLOCKED_PREFIX))
     pods = (pod for text in texts for pod in BlockingPod.parse_all(text))

@@ -38,19 +38,19 @@ LOOK_SECONDS: Final = 5.0
 """How often the end conditions are checked, in virtual seconds."""
 OFF_BEAT_SECONDS: Final = 0.0005
 STILL_SECONDS: Final = 25 * 60.0
-"""With nothing running, this long without a change means stuck. No back-off exceeds ten minutes."""
+"""With nothing running, the rollout is stalled after this long without a change. No backoff exceeds ten minutes."""
 HANGING_SECONDS: Final = 2 * 3600.0
-"""With something running, this long without a change means stuck. The longest stage timeout is added."""
+"""With a stage running, the rollout is stalled after this long without a change, plus the longest stage timeout."""
 NO_SUCCESS_SECONDS: Final = 24 * 3600.0
 """This long without a successful stage means that the rollout is looping."""
 PRELUDE_SECONDS: Final = 60.0
 """The cluster comes up this long before a given start."""
 FUTILE_OPENINGS: Final = 3
-"""A node's next opening is waited for this often while no stage succeeds anywhere."""
+"""How many window openings a node may wait for while no stage succeeds on any node."""
 _HELD_BY_PODS: Final = (Code.NODES_BUSY, Code.PROTECTED_PODS, Code.DRAIN_BLOCKED, Code.DRAIN_TIMEOUT)
 BOOT_SECONDS: Final = 90.0
 SETTLE_SECONDS: Final = 5.0
-"""Time for workload pods to start before the operator does: a pending pod is evicted whatever its budget says."""
+"""Time for workload pods to start before the operator does, because budgets do not protect pending pods."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,11 +65,11 @@ class Request:
     durations: Durations = field(default_factory=Durations)
     pods: MadePods = field(default_factory=MadePods)
     later: Sequence[Later] = ()
-    """What is applied in the middle, the earliest first."""
+    """The manifests of `--then`, the earliest first."""
     within: float | None = None
-    """Virtual seconds after which it ends in any case."""
+    """The time limit, in virtual seconds."""
     statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """The status of each NodeWright in the source cluster. Batches continue from it, and a stop remains."""
+    """The status of each NodeWright in the source cluster. Its batches continue, or stay stopped."""
     start: float | None = None
     """When the rollout starts, in seconds since the epoch."""
 
@@ -98,17 +98,17 @@ class Listener(Protocol):
         """An attempt at a stage ended."""
 
     def applied(self, at: float, file: str) -> None:
-        """Manifests were applied in the middle."""
+        """The manifests of a `--then` were applied."""
 
     def looked(self, at: float) -> None:
         """Time has advanced."""
 
 
 def play(request: Request, listener: Listener) -> Played:
-    """Simulate.
+    """Run the simulation to its end and return the result.
 
     Raises:
-        ManifestError: the API server refuses an object.
+        ManifestError: the API server rejects an object.
         OSError: the listener cannot write.
     """
 
@@ -121,11 +121,11 @@ def play(request: Request, listener: Listener) -> Played:
     try:
         return run_virtually(main)
     except BaseExceptionGroup as group:
-        # The cluster's task group wraps what ends it.
+        # The cluster's task group wraps the original exception.
         found: BaseException = group
         while isinstance(found, BaseExceptionGroup):
             found = found.exceptions[0]
-        if isinstance(found, ManifestError | OSError):  # OSError: a full disk under the output
+        if isinstance(found, ManifestError | OSError):  # OSError: the output cannot be written
             raise found from None
         raise
     finally:
@@ -199,7 +199,7 @@ class _Simulation:
                 cluster.run(self._apply_later(), "later manifests")
             ending = await self._end()
             operator.cancel()
-            await asyncio.wait({operator})  # a status that waits for its turn is written (CON-6)
+            await asyncio.wait({operator})  # lets a pending status write finish (CON-6)
             outcome = self._outcome(ending)
         return Played(outcome, self._timeline)
 
@@ -210,7 +210,7 @@ class _Simulation:
             self._cluster.load(item)
         except RefusalError as refusal:
             raise ManifestError(
-                f"Node {item['metadata']['name']}: the API server would refuse it: {refusal}"
+                f"Node {item['metadata']['name']}: the API server would reject it: {refusal}"
             ) from refusal
 
     def _load_pods(self) -> SimulatedWorkloads | None:
@@ -221,7 +221,7 @@ class _Simulation:
         try:
             workloads.load()
         except RefusalError as refusal:
-            raise ManifestError(f"Workload pods: the API server would refuse one: {refusal}") from refusal
+            raise ManifestError(f"Workload pods: the API server would reject one: {refusal}") from refusal
         return workloads
 
     def _load_manifests(self) -> None:
@@ -232,12 +232,12 @@ class _Simulation:
             try:
                 self._cluster.load(item)
             except RefusalError as refusal:
-                raise ManifestError(document.told("", f"the API server would refuse it: {refusal}")) from refusal
+                raise ManifestError(document.told("", f"the API server would reject it: {refusal}")) from refusal
             if document.kind == keys.NODEWRIGHT_KIND and document.name in self._request.statuses:
                 self._load_status(document.name, self._request.statuses[document.name])
 
     def _load_status(self, name: str, status: Mapping[str, Any]) -> None:
-        known = {key: value for key, value in status.items() if key != "observedGeneration"}  # generations begin anew
+        known = {key: value for key, value in status.items() if key != "observedGeneration"}  # generations restart at 1
         body = msgspec.json.encode({"status": known})
         path = NODEWRIGHT.path(name=name, subresource="status")
         self._cluster.server.handle(
@@ -290,7 +290,7 @@ class _Simulation:
                 self._openings[cr, node] = until - self._epoch
 
     def _read_compartments(self) -> None:
-        """Of NodeWrights with several compartments; a status is large, so only after a batch began."""
+        """Read the compartment counts of NodeWrights with a policy. Statuses are large, so only after a new batch."""
         timeline = self._timeline
         if self._batches_read == len(timeline.batches):
             return
@@ -311,8 +311,8 @@ class _Simulation:
 
     async def _end(self) -> Ending:
         within, timeline = self._request.within, self._timeline
-        # Stay off the beat of other timers, or a write at the same instant would expire before its watches saw it. A
-        # running stage is never a standstill, however long it takes and whether or not it has a timeout.
+        # Avoid the instants of other timers, or a simultaneous write would expire before its watches saw it.
+        # `patience` covers the longest stage, so a running stage never counts as stalled, even without a timeout.
         await asyncio.sleep(OFF_BEAT_SECONDS)
         longest = max((high for _, high in self._request.durations.stages.values()), default=0.0)
         patience = HANGING_SECONDS + self._longest_timeout() + longest + self._longest_health()
@@ -358,7 +358,7 @@ class _Simulation:
             self._loop.now += target - now
 
     def _all_complete(self) -> bool:
-        """Whether all is complete. The timeline is checked first, since that is cheaper than reading statuses."""
+        """Whether every NodeWright is complete. It checks the timeline first, which is cheaper than the statuses."""
         names = self._nodewrights
         tracks = self._timeline.tracks
         if not all(track.complete for name in names for track in tracks.get(name, {}).values()):

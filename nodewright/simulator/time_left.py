@@ -10,11 +10,11 @@ from nodewright.simulator.timeline import Span, Timeline
 
 TELLS_AFTER_SECONDS: Final = 3.0
 _PLAYED_AT_ITS_START: Final = 0.5
-"""The share of a stage's cost: its Job and its pod are made."""
+"""The share of a stage's cost that is spent at its start, on creating the Job and its pod."""
 
 
 class TimeLeft:
-    """Counts the stages that were played, and those that the nodes which are at work or wait have before them."""
+    """Compares the finished stages with those that remain on nodes that are in progress or waiting."""
 
     def __init__(self, specs: Mapping[str, NodeWrightSpec]) -> None:
         self._stages = {name: _stages(spec) for name, spec in specs.items()}
@@ -27,7 +27,7 @@ class TimeLeft:
         self._succeeded[span.cr, span.node] += not span.failed
 
     def seconds(self, timeline: Timeline, *, spent: float) -> float | None:
-        """The estimate after `spent` real seconds; None while it is too early to tell, and when no stage is left."""
+        """Return the real seconds left after `spent` seconds; None if it is too early or no stage remains."""
         begun = ahead = 0.0
         for cr, tracks in timeline.tracks.items():
             for node, track in tracks.items():

@@ -28,7 +28,7 @@ class Span:
     start: float
     end: float | None = None
     outcome: str = ""
-    """Empty while it runs, `succeeded`, or as the ledger tells the end of the container that failed."""
+    """Empty while it runs, then `succeeded` or the ledger's outcome for the container that failed."""
     containers: int = 0
     omitted: int = 0
     """Earlier failed attempts of the same Job that have no span because their pods were deleted."""
@@ -75,7 +75,7 @@ class Track:
 
 @dataclass(slots=True)
 class Hold:
-    """A PodDisruptionBudget (`namespace/name`) that keeps pods on a node that is drained; `end` None: it still does."""
+    """A period in which a PodDisruptionBudget (`namespace/name`) blocks a drain. `end` is None while it lasts."""
 
     budget: str
     node: str
@@ -84,12 +84,12 @@ class Hold:
     pods: set[str] = field(default_factory=set)
     """The pods whose eviction was rejected and that are still there."""
     refused: int = 0
-    """How many pods it was in all."""
+    """The total number of pods whose eviction was rejected."""
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """A batch of a compartment, from its first pick on."""
+    """A batch of a compartment. `at` is when its first node was selected."""
 
     at: float
     cr: str
@@ -99,7 +99,7 @@ class Batch:
 
 
 class Timeline:
-    """Records; `now` gives virtual seconds since the start. `changed_at` is when anything last changed."""
+    """Records a rollout. `now` returns virtual seconds since the start; `changed_at` is the time of the last change."""
 
     def __init__(self, now: Callable[[], float], *, epoch: float) -> None:
         """`epoch` is the Unix time of the start, which the ledger's times count from."""
@@ -113,7 +113,7 @@ class Timeline:
         self.batches: list[Batch] = []
         self.holds: list[Hold] = []
         self.edits: list[tuple[float, str]] = []
-        """When manifests were applied in the middle, and which."""
+        """The time and file of each `--then`."""
         self.changed_at = 0.0
         self.succeeded_at = 0.0
         """When a stage last succeeded."""
@@ -126,15 +126,15 @@ class Timeline:
         return self._now()
 
     def start(self, epoch: float) -> None:
-        """The rollout starts now: times count from here."""
+        """Set the Unix time at which the rollout starts."""
         self._epoch = epoch
 
     def edited(self, text: str) -> None:
-        """Manifests are applied now."""
+        """Record that a manifest was applied."""
         self.edits.append((self._now(), text))
         self.changed_at = self.succeeded_at = self._now()
 
-    # --- what the kubelets tell ------------------------------------------------------------------------------------
+    # --- reports from kubelets -------------------------------------------------------------------------------------
 
     def ran(self, entry: Entry) -> Span | None:
         """Record a ledger entry. Returns the span if it ends an attempt."""
@@ -142,7 +142,7 @@ class Timeline:
         if entry.event is Event.REBOOT:
             self.reboots.append((at, entry.node))
             return None
-        if not entry.cr or entry.stage == keys.PULL_STAGE:  # a pull is no stage; the node's reason shows it
+        if not entry.cr or entry.stage == keys.PULL_STAGE:  # a pull is not a stage; the node's reason shows it
             return None
         span = self._pods.get(entry.pod_uid)
         if span is None:
@@ -162,10 +162,10 @@ class Timeline:
         if entry.event is Event.START:
             return None
         if span.outcome == LOST and "interrupt" in span.stage:
-            return None  # a reboot takes its own container with it
+            return None  # a reboot kills the container that requested it
         if span.failed:
             return span
-        if entry.container == "done":  # the last of a stage's pod: the others are init containers
+        if entry.container == "done":  # the last container of a stage's pod; the others are init containers
             self.changed_at = self.succeeded_at = at
             return span
         return None
@@ -176,15 +176,15 @@ class Timeline:
         self.track(entry.cr, entry.node).spans.append(span)
         return span
 
-    # --- what the operator says ------------------------------------------------------------------------------------
+    # --- reports from the operator ---------------------------------------------------------------------------------
 
     def track(self, cr: str, node: str) -> Track:
-        """The node's track, made when it is not there."""
+        """Return the node's track, creating it if necessary."""
         tracks = self.tracks.setdefault(cr, {})
         return tracks.get(node) or tracks.setdefault(node, Track())
 
     def said(self, cr: str, node: str, *, status: str, code: str, text: str, release: str) -> Saying | None:
-        """Record a node's Status and Reason. Returns the saying if it is new; a new text only replaces the old one."""
+        """Record and return a new Status or Reason code. If only the text changed, update it and return None."""
         track = self.track(cr, node)
         last = track.sayings[-1] if track.sayings else None
         if last is not None and (last.status, last.code) == (status, code):
@@ -212,7 +212,7 @@ class Timeline:
         return new
 
     def cordoned(self, cr: str, node: str, *, is_cordoned: bool) -> None:
-        """Whether the node has the NodeWright's cordon from now on."""
+        """Record whether the node now has the NodeWright's cordon."""
         cordons = self.track(cr, node).cordons
         is_open = bool(cordons) and cordons[-1][1] is None
         if is_cordoned and not is_open:
@@ -221,7 +221,7 @@ class Timeline:
             cordons[-1] = (cordons[-1][0], self._now())
 
     def forget(self, cr: str, node: str) -> None:
-        """The node is no longer selected and nothing ran there."""
+        """Drop the track of a deselected node, unless a stage ran on it."""
         track = self.tracks.get(cr, {}).get(node)
         if track is not None and not track.spans:
             del self.tracks[cr][node]
@@ -250,12 +250,12 @@ class Timeline:
     # --- reading ---------------------------------------------------------------------------------------------------
 
     def spans(self, cr: str) -> Iterator[Span]:
-        """All attempts of a CR."""
+        """Yield all attempts of a NodeWright."""
         for track in self.tracks.get(cr, {}).values():
             yield from track.spans
 
     def counts(self, cr: str) -> Mapping[str, int]:
-        """How many nodes have which Status."""
+        """Count the nodes by Status."""
         counts: dict[str, int] = {}
         for track in self.tracks.get(cr, {}).values():
             status = track.last.status

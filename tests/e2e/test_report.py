@@ -127,7 +127,7 @@ def test_a_browser_draws_it_without_an_error(site: str, tmp_path: Path, nodes: i
     assert f"Not complete: {failed} of {nodes} nodes" in done.stdout
     assert f"{nodes} nodes</span>" in done.stdout
     assert re.search(rf'aria-label="Chart of {nodes} nodes from 0:00:00', done.stdout)
-    assert f"at most {nodes // 10} in progress at once" in done.stdout
+    assert f"at most {nodes // 10} in progress concurrently" in done.stdout
     assert "BatchFull" in done.stdout
     assert not re.search(r"CONSOLE.*(Error|Refused)", done.stderr)
     assert [path for path in _Requests.seen if path != "/favicon.ico"] == ["/report.html"]

@@ -81,7 +81,7 @@ async def test_the_live_page_shows_that_it_is_loading_then_an_error_then_the_rol
         await asyncio.to_thread(browser.ask, "Page.navigate", url=address)
         await shows("Loading the rollout")
         answered.set()
-        await shows("Cannot load the rollout (not read: not found)")
+        await shows("Cannot load the rollout (update failed: not found)")
         found.append(rollout())
         await shows("Not complete: 3 of 4 nodes")
         assert "Loading" not in await asyncio.to_thread(browser.run, "document.title + document.body.innerText")

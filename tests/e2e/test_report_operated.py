@@ -135,7 +135,7 @@ def test_what_nodes_waited_for_is_averaged_and_summed(browser: Browser, tmp_path
     rows = browser.run(
         "[...document.querySelectorAll('#waits tr')].map((row) => [...row.cells].map((cell) => cell.innerText))"
     )
-    assert rows[0][:4] == ["reason", "nodes", "average per node", "of all nodes together"]
+    assert rows[0][:4] == ["reason", "nodes", "average per node", "total"]
     full = next(row for row in rows if row[0] == "BatchFull")
     assert full[1:4] == ["18", "8 min 20 s", "2 h 30 min"]
     assert "Running" not in [row[0] for row in rows]

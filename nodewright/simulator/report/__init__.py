@@ -146,7 +146,7 @@ def _node(
     reasons: _Table,
     end: float,
 ) -> list[Any]:
-    """Return a node's row: name, batch, compartment, spans, status changes, and omitted attempts by the next span."""
+    """Return a node's row: name, batch, compartment, spans, status changes, and omitted attempts by span index."""
     spans = [
         [
             order[span.package, span.version],

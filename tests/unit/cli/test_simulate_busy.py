@@ -63,5 +63,5 @@ def test_a_busy_pod_has_the_protected_labels_and_an_existing_pod_can_end() -> No
 @pytest.mark.parametrize("text", ["a", "a=", "a=soon", "a=-1h", "a=0s", "b=1h", "default/web=1h"])
 def test_a_bad_value_is_rejected_with_an_example(text: str) -> None:
     """CLI-13"""
-    with pytest.raises(PodsError, match=r"write it like|name one such as a"):
+    with pytest.raises(PodsError, match=r"such as node-0003=24h|use a name such as a"):
         with_busy_pods(MadePods(), [text], ["a"], [])

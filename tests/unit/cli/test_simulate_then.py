@@ -63,7 +63,7 @@ def test_what_admission_would_refuse_of_packages_that_nodes_have_is_refused(
     old, new = _written(tmp_path / "old.yaml", first), _written(tmp_path / "new.yaml", first.replace(*change))
     done = simulate(old, "--nodes", "2", "--then", f"{new}@5m")
     assert done.returncode == 1
-    assert "admission would refuse it" in done.stderr
+    assert "admission would reject it" in done.stderr
     assert said in done.stderr
 
 
@@ -97,7 +97,7 @@ def test_a_policy_or_another_nodewright_may_come_later(old: str, tmp_path: Path)
         ("@5m", 2, "is not FILE@TIME"),
         ("{new}x@5m", 1, "cannot be read"),
         ("{bad}@5m", 1, "spec.priority"),
-        ("{empty}@5m", 1, "there is no NodeWright and no policy in"),
+        ("{empty}@5m", 1, "contains no NodeWright and no policy"),
         ("{new}@1000h", 2, "would not be applied before --within-hours 900 is over"),
     ],
 )

@@ -66,7 +66,7 @@ def test_a_selector_that_nothing_can_satisfy_is_said() -> None:
 
 @pytest.mark.parametrize("count", [0, -1, 10_001])
 def test_a_number_that_makes_no_sense_is_refused(count: int) -> None:
-    with pytest.raises(NodesError, match="give 1 to 10000"):
+    with pytest.raises(NodesError, match="use 1 to 10000"):
         make_nodes(count, {}, {})
 
 

@@ -33,7 +33,7 @@ def test_made_pods_are_of_one_replica_set_with_a_budget() -> None:
 
 @pytest.mark.parametrize("count", [0, -1, 251])
 def test_a_number_of_pods_that_no_node_has_is_refused(count: int) -> None:
-    with pytest.raises(PodsError, match="give 1 to 250"):
+    with pytest.raises(PodsError, match="use 1 to 250"):
         make_pods(count, ["a"])
 
 
@@ -66,7 +66,7 @@ def test_pods_that_are_over_or_elsewhere_are_left_out_and_that_is_said() -> None
     ours = pod("ours", labels={"nodewright.nvidia.com/name": "x", "nodewright.nvidia.com/package": "p-1"})
     made = read_pods(listed(pod("a"), pod("b", "n9"), pod("c", phase="Succeeded"), gone, ours, pod("d", "")), ["n1"])
     assert [one["metadata"]["name"] for one in made.pods] == ["a"]
-    assert any("1 pod on other nodes left out" in note for note in made.notes)
+    assert any("1 pod on nodes outside the simulation" in note for note in made.notes)
 
 
 @pytest.mark.parametrize(
@@ -76,11 +76,11 @@ def test_pods_that_are_over_or_elsewhere_are_left_out_and_that_is_said() -> None
         ("[" * 100_000, "nested too deeply"),
         ('"x"', "is not a list of Pods"),
         ('{"kind":"List","items":[{"kind":"Secret"}]}', "has a Secret"),
-        ('{"kind":"List","items":[{"kind":"Pod","metadata":{"name":"a"}}]}', "without name or namespace"),
-        ('{"kind":"List","items":[{"kind":"Pod","metadata":3}]}', "whose metadata is no object"),
-        (listed(budget("", minAvailable=1)), "PodDisruptionBudget without name"),
+        ('{"kind":"List","items":[{"kind":"Pod","metadata":{"name":"a"}}]}', "without a name or namespace"),
+        ('{"kind":"List","items":[{"kind":"Pod","metadata":3}]}', "whose metadata is not an object"),
+        (listed(budget("", minAvailable=1)), "PodDisruptionBudget without a name"),
         (listed(pod("a", spec={"tolerations": 7})), "pod prod/a: "),
-        (listed(pod("a", "other")), "give the same cluster's nodes with --nodes-from"),
+        (listed(pod("a", "other")), "pass the same cluster's nodes with --nodes-from"),
     ],
 )
 def test_what_is_no_list_of_pods_is_told_with_the_way_out(text: str, said: str) -> None:
@@ -109,7 +109,7 @@ SHORT = {"disruptionsAllowed": 0, "currentHealthy": 2, "desiredHealthy": 2, "exp
         ([web("a", kind="Rollout"), web("b", kind="Rollout")], None, 1, "no current status"),
         ([web("a", kind="Job"), web("b", kind="Job")], None, 3, "no current status"),
         ([web("a"), web("b"), web("c", "", ready=False, phase="Pending")], None, 2, "stay pending (prod/c)"),
-        ([web("a"), web("b", "n9")], TWO_OF_TWO, 0, "budgets count them (prod/b)"),
+        ([web("a"), web("b", "n9")], TWO_OF_TWO, 0, "budgets still count them (prod/b)"),
         ([web("a"), web("b", ready=False)], None, 1, "never become Ready (prod/b)"),
     ],
 )

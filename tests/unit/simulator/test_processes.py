@@ -33,7 +33,7 @@ def test_one_that_ends_is_reported_with_its_code_and_last_words(processes: Proce
     deadline = time.monotonic() + 60
     while processes.exit_code("brief") is None and time.monotonic() < deadline:
         time.sleep(0.02)
-    with pytest.raises(ProcessError, match=r"(?s)brief ended with code 3\..*last words"):
+    with pytest.raises(ProcessError, match=r"(?s)brief exited with code 3\..*last words"):
         processes.check_running("brief")
 
 
