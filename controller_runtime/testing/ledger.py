@@ -81,7 +81,7 @@ class Ledger:
 
 
 def read_ledger(path: Path) -> list[Entry]:
-    """The entries of a ledger file; a last line that is still being written is left out."""
+    """Read the entries of a ledger file, skipping an incomplete last line."""
     lines = path.read_bytes().split(b"\n")[:-1]
     decoder = msgspec.json.Decoder(Entry)
     return [decoder.decode(line) for line in lines]

@@ -197,12 +197,14 @@ def parse_rule(text: str) -> Rule:
     for part in filter(None, re.split(rf",(?=(?:{'|'.join(MATCH_KEYS)})=)", match_text)):
         key, equals, pattern = part.partition("=")
         if not equals or key not in MATCH_KEYS:
-            raise ValueError(f"rule {text!r}: {part!r} is not one of {', '.join(MATCH_KEYS)} with =pattern")
+            raise ValueError(f"rule {text!r}: {part!r} is not KEY=PATTERN; KEY is one of {', '.join(MATCH_KEYS)}")
         if pattern.startswith("~"):
             try:
                 re.compile(pattern[1:])
             except re.error as error:
-                raise ValueError(f"rule {text!r}: {pattern[1:]!r} is no regular expression ({error})") from None
+                raise ValueError(
+                    f"rule {text!r}: {pattern[1:]!r} is not a valid regular expression ({error})"
+                ) from None
         patterns[key] = pattern
     head, *option_parts = _split_options(outcome_text)
     options = dict(_option(text, part) for part in option_parts)
@@ -304,7 +306,7 @@ def _attempts(text: str) -> tuple[int, int | None]:
     first = int(found[1])
     last = None if found[2] else int(found[3]) if found[3] else first
     if first < 1 or (last is not None and last < first):
-        raise ValueError(f"attempt {text!r} is none: attempts count from 1, the first one is given first")
+        raise ValueError(f"attempt {text!r} is invalid: attempts count from 1, and N-M needs N <= M")
     return first, last
 
 

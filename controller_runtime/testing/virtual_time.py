@@ -89,7 +89,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         if not ready and timers and timers[0][0] > self.now:
             self._turns, self.now = 0, timers[0][0]
         elif not ready and not timers and not self._stopping:
-            raise RuntimeError("nothing will ever happen again: every task waits and no timer is set")
+            raise RuntimeError("deadlock: every task waits and no timer is set")
         while timers and timers[0][0] <= self.now:
             ready.append(self._next_timer())
         self._run_ready(len(ready))

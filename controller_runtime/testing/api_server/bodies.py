@@ -44,7 +44,7 @@ _YamlLoader.yaml_implicit_resolvers = {
 
 
 def decoded(body: bytes) -> Any:
-    """A body as JSON, or as YAML if it is none.
+    """Decode a body as JSON, or else as YAML.
 
     Raises:
         RefusalError: 400.
@@ -67,7 +67,7 @@ def decoded(body: bytes) -> Any:
 
 
 def decoded_object(kind: ResourceType, request: ApiRequest) -> Object:
-    """The object of a POST or PUT, of the kind and version the path serves.
+    """Decode the object of a POST or PUT. It must have the kind and version that the path serves.
 
     Raises:
         RefusalError: 400.
@@ -93,7 +93,7 @@ def decoded_object(kind: ResourceType, request: ApiRequest) -> Object:
 
 
 def decoded_patch(kind: ResourceType, request: ApiRequest, patch_type: str | None) -> Any:
-    """The patch of a PATCH.
+    """Decode the body of a PATCH.
 
     Raises:
         RefusalError: 400, or 415 for a content type this resource does not take.
@@ -120,7 +120,7 @@ def decoded_patch(kind: ResourceType, request: ApiRequest, patch_type: str | Non
 
 
 def check_unknown_fields(kind: ResourceType, item: Object, request: ApiRequest) -> tuple[str, ...]:
-    """Warnings of fields that the schema of a custom resource does not know, as `fieldValidation` asks for.
+    """Check a custom resource for unknown fields as `fieldValidation` requests, and return the warnings.
 
     Raises:
         RefusalError: 400 (422 for a patch) with `Strict`.
@@ -142,10 +142,10 @@ _OPTIONS = {"POST": "CreateOptions", "PUT": "UpdateOptions", "PATCH": "PatchOpti
 
 
 def dry_run(request: ApiRequest) -> bool:
-    """Whether nothing is to be stored.
+    """Whether the request is a dry run.
 
     Raises:
-        RefusalError: 422 for a word that is not `All`.
+        RefusalError: 422 for a value other than `All`.
     """
     asked = request.query.get("dryRun")
     check_dry_run(_OPTIONS.get(request.method, "CreateOptions"), [asked] if asked else [])
@@ -153,7 +153,7 @@ def dry_run(request: ApiRequest) -> bool:
 
 
 def check_dry_run(kind: str, asked: list[str]) -> None:
-    """Refuse words that are not `All`.
+    """Reject `dryRun` values other than `All`.
 
     Raises:
         RefusalError: 422.

@@ -108,7 +108,7 @@ class EmbeddedClient(Client):
 
 
 class EmbeddedStream(Stream):
-    """An open watch of an `ApiServer` of this process."""
+    """An open watch on an in-process `ApiServer`."""
 
     def __init__(self, watch: Watch, path: str) -> None:
         self._watch = watch

@@ -28,7 +28,7 @@ class Reviewer(Protocol):
         """Return the object after the mutating webhooks."""
 
     def validate(self, route: Route, item: Object | None, old: Stored | None, *, dry: bool) -> None:
-        """Ask the validating webhooks."""
+        """Call the validating webhooks."""
 
 
 class Core:
@@ -45,7 +45,7 @@ class Core:
         self.reviews: Reviewer | None = None
         """The webhook reviews of the current request. If None, no webhook is called."""
         self.allows = allows
-        """Answers SubjectAccessReviews, by their spec."""
+        """Decides a SubjectAccessReview from its spec."""
 
     def moment(self, user: User) -> Moment:
         """Return the context of a write by this user at the current time."""
@@ -56,15 +56,15 @@ class Core:
         return str(uuid.UUID(int=self.rng.getrandbits(128), version=4))
 
     def generated_name(self, prefix: str) -> str:
-        """`prefix` and five letters."""
+        """Return `prefix` followed by five random characters."""
         return prefix[: _LONGEST_GENERATED - 5] + "".join(self.rng.choice(_ALPHANUMERIC) for _ in range(5))
 
     def find(self, kind: ResourceType, key: str) -> Stored | None:
-        """An object, if it is there."""
+        """Return the object, or None if it does not exist."""
         return self.store.shelf(kind.shelf).objects.get(key)
 
     def require(self, route: Route) -> Stored:
-        """The object a path names.
+        """Return the object that the path names.
 
         Raises:
             RefusalError: 404.
@@ -94,7 +94,7 @@ def encoded(kind: ResourceType, stored: Stored) -> bytes:
 
 
 def encoded_item(kind: ResourceType, stored: Stored) -> bytes:
-    """The same as an item of a list: without kind and apiVersion, unless it is a custom resource."""
+    """Encode a stored object as a list item. Only custom resources keep their kind and apiVersion."""
     if kind.custom is not None:
         return encoded(kind, stored)
     if kind.resource.group == "events.k8s.io":

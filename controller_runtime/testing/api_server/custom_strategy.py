@@ -22,18 +22,18 @@ class CustomVersion:
 
     list_kind: str
     openapi: Object
-    """Its `openAPIV3Schema`."""
+    """The version's `openAPIV3Schema`."""
     columns: tuple[Object, ...]
-    """Its `additionalPrinterColumns`."""
+    """The version's `additionalPrinterColumns`."""
 
     @cached_property
     def schema(self) -> StructuralSchema:
-        """For pruning, defaults and validation."""
+        """The schema for pruning, defaults and validation."""
         return StructuralSchema.from_crd(self.openapi)
 
     @cached_property
     def layout(self) -> TableLayout:
-        """Its table; name and age if its columns cannot be read."""
+        """The table layout. It has only name and age if the columns cannot be parsed."""
         try:
             return layout_of("", "", self.columns)
         except JsonPathError:

@@ -44,7 +44,7 @@ class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """The outcome: the object as it is or was, and whether it is gone."""
+    """The result of a deletion: the object's latest version, and whether it was removed."""
 
     stored: Stored
     gone: bool
@@ -171,7 +171,7 @@ class Deletions:
         return Deleted(marked, gone=False)
 
     def _finish_namespace(self, name: str) -> None:
-        """A namespace that is being deleted ends with its last object."""
+        """Remove a terminating namespace once its last object is gone."""
         kind = self._core.registry.find("", "v1", "namespaces")
         stored = self._core.find(kind, name) if kind is not None and name else None
         if kind is None or stored is None or not stored.fields["metadata"].get("deletionTimestamp"):
@@ -185,7 +185,7 @@ class Deletions:
 
 
 def delete_options(request: ApiRequest) -> DeleteOptions:
-    """The options of a DELETE: its body, or its query if there is none.
+    """Read the options of a DELETE from its body, or from its query if it has no body.
 
     Raises:
         RefusalError: 400.

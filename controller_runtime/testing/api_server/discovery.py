@@ -27,7 +27,7 @@ VERSION = {
     "platform": "embedded",
 }
 _CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
-"""In the order in which a CRD's resources have them."""
+"""The verbs of a custom resource, in the real server's order."""
 _HEALTH = ("healthz", "readyz", "livez")
 
 

@@ -27,12 +27,12 @@ ALWAYS: Object = {
 
 
 def to_core(item: Object) -> Object:
-    """From events.k8s.io/v1 to core/v1."""
+    """Convert an Event from events.k8s.io/v1 to core/v1."""
     core = {_NAMES.get(name, name): value for name, value in item.items()}
     return {**ALWAYS, **core}
 
 
 def to_new(item: Object) -> Object:
-    """From core/v1 to events.k8s.io/v1."""
+    """Convert an Event from core/v1 to events.k8s.io/v1."""
     kept = {name: value for name, value in item.items() if value != "" or name not in _REPORTING}
     return {_BACK.get(name, name): value for name, value in kept.items()}

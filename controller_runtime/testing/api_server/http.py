@@ -37,7 +37,7 @@ class HttpApiServer:
 
     @property
     def url(self) -> str:
-        """`https://host:port`, once it is served."""
+        """The server's URL, `https://host:port`. It is available after the server has started."""
         return f"https://{self._host}:{self._port}"
 
     @property
@@ -46,7 +46,7 @@ class HttpApiServer:
         return self._folder / "admin.kubeconfig"
 
     def kubeconfig(self, user: User) -> Path:
-        """A kubeconfig with a new token of this user."""
+        """Return a kubeconfig with a new token for this user."""
         token = secrets.token_urlsafe(32)
         self.server.tokens.add(token, user)
         path = self._folder / f"{user.name.replace(':', '-')}-{secrets.token_hex(4)}.kubeconfig"

@@ -62,7 +62,7 @@ class JobStrategy(Strategy):
         item["status"] = {}
 
     def complete(self, item: Object) -> None:
-        """A Job without labels takes its template's."""
+        """Copy the template's labels to a Job that has none."""
         labels = item["spec"]["template"]["metadata"].get("labels")
         if labels and not item["metadata"].get("labels"):
             item["metadata"] = {**item["metadata"], "labels": labels}

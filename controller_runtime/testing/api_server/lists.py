@@ -119,7 +119,7 @@ def check_not_ahead(core: Core, text: str) -> int:
 
 
 def _position(core: Core, route: Route, request: ApiRequest) -> tuple[int, str]:
-    """The version to list at and the key to go on after."""
+    """Return the version to list at, and the key after which to continue."""
     query = request.query
     asked, match, token = (
         query.get("resourceVersion", ""),

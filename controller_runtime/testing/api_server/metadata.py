@@ -29,7 +29,8 @@ _KEY_RULE = (
 )
 _VALUE_RULE = (
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and "
-    f"end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '{_VALUE}')"
+    "end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', "
+    f"regex used for validation is '{_VALUE}')"
 )
 _ANNOTATIONS_LIMIT = 256 * 1024
 _LABEL_NAMES = ("Namespace", "Service")
@@ -42,7 +43,7 @@ _LEFT_OUT_IF_EMPTY = frozenset(
 
 
 def tidy(metadata: Object) -> Object:
-    """A copy without what is empty, as Kubernetes' encoder leaves it out."""
+    """Return a copy without empty fields, which Kubernetes' encoder omits."""
     return {
         name: value
         for name, value in metadata.items()
@@ -64,7 +65,7 @@ def carried_over(new: Object, old: Object) -> Object:
 
 
 def problems(kind: str, metadata: Object) -> Iterator[FieldProblem]:
-    """What is wrong with an object's metadata."""
+    """Yield the validation errors of an object's metadata."""
     prefix = metadata.get("generateName")
     if prefix and prefix.rstrip("-."):
         for problem in _name_problems(kind, prefix.rstrip("-.")):
@@ -82,7 +83,10 @@ def problems(kind: str, metadata: Object) -> Iterator[FieldProblem]:
     yield from _owner_problems(metadata.get("ownerReferences") or [])
     for index, finalizer in enumerate(metadata.get("finalizers") or []):
         if "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS:
-            said = f"Invalid value: {render(finalizer)}: name is neither a standard finalizer name nor is it fully qualified"
+            said = (
+                f"Invalid value: {render(finalizer)}: "
+                "name is neither a standard finalizer name nor is it fully qualified"
+            )
             yield FieldProblem(f"metadata.finalizers[{index}]", "FieldValueInvalid", said)
 
 
@@ -126,7 +130,7 @@ def _name_problems(kind: str, name: str) -> tuple[FieldProblem, ...]:
 
 @lru_cache(maxsize=10_000)
 def key_problems(where: str, key: str) -> tuple[FieldProblem, ...]:
-    """What is wrong with the key of a label, an annotation or a taint."""
+    """Validate the key of a label, an annotation or a taint."""
     prefix, slash, name = key.rpartition("/")
     said = []
     if slash and not re.fullmatch(_SUBDOMAIN, prefix):
@@ -141,7 +145,7 @@ def key_problems(where: str, key: str) -> tuple[FieldProblem, ...]:
 
 
 def value_problems(where: str, value: Any) -> tuple[FieldProblem, ...]:
-    """What is wrong with the value of a label."""
+    """Validate the value of a label."""
     return _value_problems(where, str(value))
 
 

@@ -14,14 +14,14 @@ _CONVENTIONS = "https://git.k8s.io/community/contributors/devel/sig-architecture
 _HEAD: Object = {
     "apiVersion": {
         "type": "string",
-        "description": "APIVersion defines the versioned schema of this representation of an object. Servers should convert "
-        "recognized schemas to the latest internal value, and may reject unrecognized values. More info: "
+        "description": "APIVersion defines the versioned schema of this representation of an object. Servers should "
+        "convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: "
         f"{_CONVENTIONS}#resources",
     },
     "kind": {
         "type": "string",
-        "description": "Kind is a string value representing the REST resource this object represents. Servers may infer this "
-        "from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: "
+        "description": "Kind is a string value representing the REST resource this object represents. Servers may "
+        "infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: "
         f"{_CONVENTIONS}#types-kinds",
     },
     "metadata": {
@@ -63,7 +63,7 @@ _METADATA: Object = {
 
 
 def version_two() -> Object:
-    """An empty document: clients then use what they know themselves."""
+    """Return an empty OpenAPI v2 document, so that clients use their built-in schemas."""
     return {"swagger": "2.0", "info": {"title": "Kubernetes", "version": "v1.36.3"}, "paths": {}, "definitions": {}}
 
 

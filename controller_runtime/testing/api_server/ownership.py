@@ -1,6 +1,6 @@
 """Applies patches and tracks field ownership for writes.
 
-With `enabled=False` only applies record their fields, which saves time in simulations of thousands of histories.
+With `enabled=False` only applies record their fields, which saves time when thousands of simulations run.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Ownership:
         """The object after a JSON, merge or strategic merge patch.
 
         Raises:
-            RefusalError: 422 for a patch that does not apply, a failed `test` among them; 400 for one that is none.
+            RefusalError: 422 for a patch that does not apply, a failed `test` among them; 400 for a malformed one.
         """
         try:
             if patch_type == "json":
@@ -61,7 +61,7 @@ class Ownership:
         """The object after a server-side apply.
 
         Raises:
-            RefusalError: 409 with the fields that belong to others, 400 for what cannot be applied.
+            RefusalError: 409 for fields that other managers own, 400 for an invalid object.
         """
         try:
             return apply(
@@ -93,7 +93,7 @@ class Ownership:
         *,
         subresource: str,
     ) -> Object:
-        """The object with its writer as the owner of what this write changed."""
+        """Return the object with the writer recorded as the owner of the fields that it changed."""
         if not self._enabled:
             return item
         head = {"apiVersion": kind.resource.api_version, "kind": kind.kind}

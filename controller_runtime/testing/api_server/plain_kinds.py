@@ -13,7 +13,7 @@ from controller_runtime.testing.api_server.strategy import Moment, Strategy, fla
 from controller_runtime.testing.api_server.values import Object
 
 NOT_READY_TAINT = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
-"""Every new node gets it; the node lifecycle controller takes it away."""
+"""The taint of every new node. The node lifecycle controller removes it."""
 _NODE_INFO = dict.fromkeys(
     (
         "machineID",
@@ -132,7 +132,7 @@ class _SecretStrategy(Strategy):
 
 
 class _ConfigMapStrategy(Strategy):
-    """ConfigMaps: keys are file names, and all values together have 1 MiB."""
+    """ConfigMaps: keys are file names, and the values may total at most 1 MiB."""
 
     def validate_create(self, item: Object) -> Sequence[FieldProblem]:
         return _config_problems(item)
@@ -173,7 +173,7 @@ def _encode_strings(item: Object) -> None:
 
 
 class _EventStrategy(Strategy):
-    """Events: selected by what they are about."""
+    """Events, which can be selected by the object that they refer to."""
 
     unknown_field = _LABEL
 

@@ -49,12 +49,12 @@ class PodStrategy(Strategy):
         )
 
     def default(self, item: Object) -> None:
-        """Defaults of the spec."""
+        """Set the defaults of the spec."""
         super().default(item)
         item["spec"] = {"enableServiceLinks": True, **defaulted_pod_spec(item.get("spec") or {})}
 
     def prepare_create(self, item: Object, moment: Moment) -> None:
-        """What admission adds: service account, priority, the tolerations every pod gets; phase Pending."""
+        """Set the phase to Pending, and add what admission would: service account, priority and tolerations."""
         spec = dict(item["spec"])
         spec.setdefault("serviceAccountName", "default")
         spec.setdefault("serviceAccount", spec["serviceAccountName"])
@@ -65,7 +65,7 @@ class PodStrategy(Strategy):
         item["status"] = {"phase": "Pending", "qosClass": quality_of_service(spec)}
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """The status is the kubelet's; owners are not changed through the status."""
+        """Prepare an update. Only the status subresource can change the status, and it cannot change owners."""
         super().prepare_update(item, old, subresource)
         if subresource == "status":
             metadata = dict(item["metadata"])
@@ -80,11 +80,11 @@ class PodStrategy(Strategy):
             item["spec"] = {**spec, "tolerations": _tolerations(spec.get("tolerations") or [])}
 
     def validate_create(self, item: Object) -> Sequence[FieldProblem]:
-        """A pod needs containers with names and images."""
+        """Check that the pod has containers with names and images."""
         return pod_spec_problems(item["spec"], "spec")
 
     def validate_update(self, item: Object, old: Object, subresource: str) -> Sequence[FieldProblem]:
-        """Nearly nothing of a spec may change."""
+        """Reject changes to the spec, except for its few mutable fields."""
         if subresource or item["spec"] == old["spec"]:
             return ()
         new_spec, old_spec = _frozen_part(item["spec"]), _frozen_part(old["spec"])
@@ -125,7 +125,7 @@ def defaulted_template(given: Object) -> Object:
 
 
 def pod_spec_problems(spec: Object, path: str) -> list[FieldProblem]:
-    """What every pod spec needs."""
+    """Validate the fields that every pod spec requires."""
     problems = []
     if not spec.get("containers"):
         problems.append(FieldProblem(f"{path}.containers", "FieldValueRequired", "Required value"))

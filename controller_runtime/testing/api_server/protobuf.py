@@ -15,7 +15,7 @@ from controller_runtime.testing.api_server.values import Object
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\x00"
-"""What every such body begins with."""
+"""The prefix of every Kubernetes protobuf body."""
 
 # Each field has a name and a type: text, int, bool, base64, a message name or skip, optionally after "map" or "list".
 _MESSAGES: Mapping[str, Mapping[int, tuple[str, str]]] = {
@@ -118,14 +118,14 @@ _MESSAGES: Mapping[str, Mapping[int, tuple[str, str]]] = {
 
 
 class UnreadableError(Exception):
-    """A kind or a field that is not in the tables, or no protobuf at all."""
+    """The body is not protobuf, or has a kind or field that is not in the tables."""
 
 
 def decoded(body: bytes) -> Object:
-    """The object.
+    """Decode a protobuf body into an object.
 
     Raises:
-        UnreadableError: what cannot be read whole.
+        UnreadableError: the body cannot be decoded completely.
     """
     if not body.startswith(MAGIC):
         raise UnreadableError

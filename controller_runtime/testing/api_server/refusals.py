@@ -22,7 +22,7 @@ class FieldProblem:
     text: str
 
     def cause(self) -> dict[str, str]:
-        """As an entry of `details.causes`."""
+        """Return the error as an entry of `details.causes`."""
         return {"reason": self.reason, "message": self.text, "field": self.field}
 
 
@@ -93,7 +93,7 @@ def warned(answer: ApiResponse, warnings: Sequence[str]) -> ApiResponse:
 
 
 def qualified(group: str, word: str) -> str:
-    """`jobs.batch`, `configmaps`."""
+    """Return a name with its group, such as `jobs.batch` or `configmaps`."""
     return f"{word}.{group}" if group else word
 
 

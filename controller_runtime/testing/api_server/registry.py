@@ -51,14 +51,14 @@ class ResourceType:
     subresources: tuple[str, ...] = ()
     storage: tuple[str, str] = ("", "")
     to_stored: Conversion = _same
-    """From this version's fields to the stored ones; both without `apiVersion` and `kind`."""
+    """Converts this version's fields to the stored ones. Neither has `apiVersion` or `kind`."""
     to_served: Conversion = _same
     custom: CustomVersion | None = field(default=None, compare=False)
-    """Of a CRD's resource: schema and columns."""
+    """The schema and columns of a custom resource."""
 
     @cached_property
     def json_head(self) -> bytes:
-        """How the JSON of an object begins, up to its stored fields."""
+        """The JSON prefix that precedes an object's stored fields."""
         return f'{{"kind":"{self.kind}","apiVersion":"{self.resource.api_version}",'.encode()
 
     @cached_property
@@ -121,11 +121,11 @@ class Registry:
         return self._types.get((group, version, plural))
 
     def of_shelf(self, shelf: tuple[str, str]) -> ResourceType | None:
-        """Some version of what is stored there."""
+        """Return any served version of the resource on this shelf."""
         return next((kind for kind in self._types.values() if kind.shelf == shelf), None)
 
     def has_group_version(self, group: str, version: str) -> bool:
-        """Whether anything is served there."""
+        """Whether any resource is served in this group and version."""
         return any(key[:2] == (group, version) for key in self._types)
 
     def __iter__(self) -> Iterator[ResourceType]:

@@ -21,7 +21,7 @@ _META = "meta.k8s.io/v1"
 
 
 def one(kind: ResourceType, stored: Stored, accept: str, now: datetime) -> bytes:
-    """One object."""
+    """Encode one object in the requested form."""
     match _form(accept):
         case "Table":
             return (
@@ -33,7 +33,7 @@ def one(kind: ResourceType, stored: Stored, accept: str, now: datetime) -> bytes
 
 
 def many(route: Route, page: ListPage, accept: str, now: datetime) -> bytes:
-    """A page of a list."""
+    """Encode a page of a list in the requested form."""
     match _form(accept):
         case "Table":
             return msgspec.json.encode(tables.table(route.kind, page.items, page.metadata(), now)) + b"\n"
@@ -50,7 +50,7 @@ def many(route: Route, page: ListPage, accept: str, now: datetime) -> bytes:
 
 
 def event_form(kind: ResourceType, accept: str, now: Callable[[], datetime]) -> Callable[[Stored], bytes] | None:
-    """How a watch shows objects; None for whole ones."""
+    """Return the encoder for a watch's objects, or None for full objects."""
     match _form(accept):
         case "Table":
             return lambda stored: msgspec.json.encode(
@@ -62,7 +62,7 @@ def event_form(kind: ResourceType, accept: str, now: Callable[[], datetime]) -> 
 
 
 def _form(accept: str) -> str:
-    """The first form that is asked for and known here; empty for the whole object."""
+    """Return the first supported form in the `Accept` header. Empty means the full object."""
     if ";as=" not in accept:
         return ""
     for choice in accept.split(","):

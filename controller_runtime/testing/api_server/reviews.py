@@ -22,7 +22,7 @@ _NOTHING: Object = {"resourceRules": [], "nonResourceRules": [], "incomplete": F
 
 
 def review(core: Core, tokens: Tokens, route: Route, request: ApiRequest) -> Object:
-    """The review with its status.
+    """Return the review with its status filled in.
 
     Raises:
         RefusalError: 400, 422.
@@ -68,7 +68,7 @@ def _authenticated(tokens: Tokens, spec: Object) -> Object:
 
 
 def _rules(core: Core, user: User, namespace: str) -> Object:
-    """All or nothing: `allows` can only be asked about one thing at a time."""
+    """Report all permissions or none, because `allows` cannot list rules."""
     anything = {"verb": "*", "group": "*", "resource": "*", "namespace": namespace}
     asked = {"user": user.name, "groups": list(user.groups), "resourceAttributes": anything}
     return _EVERYTHING if core.allows(asked) else _NOTHING

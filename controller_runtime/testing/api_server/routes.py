@@ -25,10 +25,10 @@ class Route(msgspec.Struct, frozen=True):
 
 
 def find_route(registry: Registry, path: str) -> Route:
-    """What a path names.
+    """Parse a path into a route.
 
     Raises:
-        RefusalError: 404, if nothing that is served.
+        RefusalError: 404 if the path names no served resource.
     """
     parts = path.strip("/").split("/")
     if "%" in path:

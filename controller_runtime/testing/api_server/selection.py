@@ -12,7 +12,7 @@ from controller_runtime.testing.api_server.strategy import Strategy
 
 
 class Selection:
-    """A parsed selection; also of one name, as in watches of one object."""
+    """A parsed selection. It may be limited to one name, as in a watch of one object."""
 
     def __init__(
         self,
@@ -31,27 +31,27 @@ class Selection:
 
     @property
     def filters(self) -> bool:
-        """Whether an object can leave the selection while it lives."""
+        """Whether an update can move an object out of the selection."""
         return self._labels is not None or self._fields is not None
 
     def covers(self, key: str) -> bool:
-        """Whether the key is of the namespace and name asked for."""
+        """Whether the key has the requested namespace and name."""
         if self._name:
             return key == self._prefix + self._name
         return key.startswith(self._prefix)
 
     def matches(self, stored: Stored) -> bool:
-        """Whether labels and fields are as asked for."""
+        """Whether the object matches the label and field selectors."""
         if self._labels is not None and not self._labels.matches(stored.labels):
             return False
         return self._fields is None or self._fields.matches(stored.fields, self._strategy.selectable)
 
 
 def select(kind: ResourceType, namespace: str, name: str, query: Mapping[str, str]) -> Selection:
-    """The selection of a request.
+    """Parse the selection of a request.
 
     Raises:
-        RefusalError: 400 for a selector that cannot be read or names a field that cannot be selected by.
+        RefusalError: 400 for an invalid selector or an unsupported field.
     """
     label_text, field_text = query.get("labelSelector", ""), query.get("fieldSelector", "")
     try:

@@ -33,7 +33,7 @@ class Stored:
     __slots__ = ("_fields", "_json", "_unpacked", "reads_more", "version")
 
     def __init__(self, fields: Object, version: int, unpacked: deque[Stored] | None = None) -> None:
-        """`unpacked` is where the store finds the versions that have a dict, oldest first."""
+        """`unpacked` is the store's queue of the versions that have a dict, oldest first."""
         self._fields: Object | None = fields
         self._json: bytes | None = None
         self._unpacked = unpacked
@@ -55,7 +55,7 @@ class Stored:
     def json(self) -> bytes:
         """The fields as JSON."""
         if self._json is None:
-            # A copy: what the encoder gives keeps its buffer's spare room, up to half as much again.
+            # Copy it, because the encoder's result keeps up to 50% spare capacity.
             self._json = bytes(memoryview(msgspec.json.encode(self._fields)))
         return self._json
 
@@ -87,7 +87,7 @@ class Stored:
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One change. `stored` is the object after it; of a deletion its last version, with the version of the deletion."""
+    """One change. `stored` is the new object, or for a deletion its last state with the deletion's version."""
 
     version: int
     type: EventType
@@ -97,7 +97,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class Window(NamedTuple):
-    """Events from a place on, and the place after them."""
+    """The events from a position on, and the position after them."""
 
     events: list[Event]
     position: int
@@ -124,11 +124,11 @@ class Shelf:
 
     @property
     def end(self) -> int:
-        """The place after the newest event."""
+        """The position after the newest event."""
         return self._first + len(self._events)
 
     def since(self, position: int) -> Window | None:
-        """The events from `position` on; None if some of them are forgotten."""
+        """The events from `position` on; None if any were compacted."""
         if position < self._first:
             return None
         fresh = self.end - position
@@ -138,7 +138,7 @@ class Shelf:
         return Window(newest[::-1], self.end)
 
     def position_of(self, version: int) -> int | None:
-        """The place of the first event after `version`; None if that is forgotten."""
+        """The position of the first event after `version`; None if it was compacted."""
         if version < self.forgotten:
             return None
         position = self.end
@@ -149,7 +149,7 @@ class Shelf:
         return position
 
     def at(self, version: int) -> dict[str, Stored] | None:
-        """The objects as they were at `version`; None if that is forgotten. Read it only."""
+        """The objects as they were at `version`; None if it was compacted. Do not modify the result."""
         if version < self.forgotten:
             return None
         if not self._events or self._events[-1].version <= version:
@@ -226,7 +226,7 @@ class Store:
         return shelf
 
     def shelves(self) -> Iterator[tuple[ShelfKey, Shelf]]:
-        """All shelves there are."""
+        """All shelves."""
         yield from list(self._shelves.items())
 
     def put(self, shelf_key: ShelfKey, key: str, fields: Object) -> Stored:
@@ -248,7 +248,7 @@ class Store:
         return last
 
     def forget(self, shelf_key: ShelfKey | None = None) -> None:
-        """Compact one resource's past, or everything's."""
+        """Compact the history of one resource, or of all."""
         if shelf_key is None:
             self._forgotten = self.version
         for key, shelf in self.shelves():

@@ -61,7 +61,7 @@ def flag(*path: str) -> FieldReader:
 
 
 class Strategy:
-    """Plain objects: no defaults, no validation but the metadata's, status split off if there is one."""
+    """The strategy of plain objects: no defaults, only metadata validation, and an optional status subresource."""
 
     unknown_field = '"{0}" is not a known field selector: only "metadata.name", "metadata.namespace"'
     """The error message for a field that is not selectable."""
@@ -80,7 +80,7 @@ class Strategy:
         answers_deleted: bool = False,
     ) -> None:
         self.generation = generation
-        """`metadata.generation` counts changes of what is neither metadata nor status."""
+        """`metadata.generation` counts changes outside metadata and status."""
         self.status = status
         """There is a status subresource."""
         self.selectable = {
@@ -99,11 +99,11 @@ class Strategy:
 
     @property
     def of_apply(self) -> Strategy:
-        """The strategy for what a server-side apply made of an object."""
+        """Return the strategy for the result of a server-side apply."""
         return self
 
     def default(self, item: Object) -> None:
-        """Drop what a client may not set on creation, and set defaults; the client owns them."""
+        """Drop the fields that a client may not set on creation, and set defaults. The client owns the defaults."""
         if self.status:
             item.pop("status", None)
 
@@ -111,7 +111,7 @@ class Strategy:
         """Set the server-generated fields of a new object. No manager owns them."""
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Undo what this way of writing may not change, and set defaults."""
+        """Restore the fields that this kind of write may not change, and set defaults."""
         if subresource == "status":
             for name in old.keys() | item.keys():
                 if name in ("metadata", "status", "apiVersion", "kind"):
@@ -126,22 +126,22 @@ class Strategy:
             keep(item, old, "status")
 
     def validate_create(self, item: Object) -> Sequence[FieldProblem]:
-        """What is wrong with a new object."""
+        """Validate a new object."""
         return ()
 
     def validate_update(self, item: Object, old: Object, subresource: str) -> Sequence[FieldProblem]:
-        """What is wrong with a change."""
+        """Validate an update."""
         return ()
 
     def complete(self, item: Object) -> None:
-        """What is added to a new object that was found valid."""
+        """Add fields to a new object after it has passed validation."""
 
     def grace_seconds(self, item: Object, asked: int | None) -> int | None:
-        """Seconds of grace a deletion gives; None for kinds without graceful deletion."""
+        """Return the grace period of a deletion; None for kinds without graceful deletion."""
         return None
 
     def spec_changed(self, item: Object, old: Object) -> bool:
-        """Whether a change counts for the generation."""
+        """Whether a change increases the generation."""
         names = (item.keys() | old.keys()) - {"metadata", "status", "apiVersion", "kind"}
         return any(item.get(name) != old.get(name) for name in names)
 
@@ -155,12 +155,12 @@ def keep(item: Object, old: Object, name: str) -> None:
 
 
 def immutable(path: str, value: object) -> FieldProblem:
-    """The problem of a field that may not change."""
+    """Report a change to an immutable field."""
     return FieldProblem(path, "FieldValueInvalid", f"Invalid value: {render(value)}: field is immutable")
 
 
 def render(value: object) -> str:
-    """A value as Kubernetes quotes it in a problem."""
+    """Format a value as Kubernetes does in a validation error."""
     if isinstance(value, str):
         return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
     if value is None:

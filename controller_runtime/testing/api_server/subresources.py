@@ -31,13 +31,13 @@ _SUCCESS: Object = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "statu
 
 
 class Tokens:
-    """Which bearer token is whose."""
+    """Maps bearer tokens to users."""
 
     def __init__(self, known: Mapping[str, User] | None = None) -> None:
         self._users = dict(known or {})
 
     def user(self, token: str) -> User | None:
-        """Who has this token."""
+        """Return the user of this token."""
         return self._users.get(token)
 
     def add(self, token: str, user: User) -> None:
@@ -77,8 +77,8 @@ class Subresources:
         version, word = str(body.get("apiVersion") or "policy/v1"), str(body.get("kind") or "Eviction")
         if word != "Eviction":
             said = (
-                f'{word} in version "{version.rpartition("/")[2]}" cannot be handled as a Eviction: no kind "{word}" is '
-                f'registered for version "{version}" in scheme "pkg/runtime/scheme.go:111"'
+                f'{word} in version "{version.rpartition("/")[2]}" cannot be handled as a Eviction: no kind "{word}" '
+                f'is registered for version "{version}" in scheme "pkg/runtime/scheme.go:111"'
             )
             raise bad_request(said)
         if (body.get("metadata") or {}).get("name") not in (None, "", route.name):
@@ -190,7 +190,7 @@ class Subresources:
 
 
 def selects(selector: Object | None, labels: Mapping[str, str]) -> bool:
-    """Whether a `LabelSelector` selects these labels; none selects nothing, an empty one everything."""
+    """Whether a `LabelSelector` selects these labels. None selects nothing, and an empty one everything."""
     if selector is None:
         return False
     terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]

@@ -26,7 +26,7 @@ def table(kind: ResourceType, items: Sequence[Stored], metadata: Object, now: da
 
 
 def partial_object(stored: Stored) -> Object:
-    """The metadata only."""
+    """Return the object with only its metadata."""
     return {
         "kind": "PartialObjectMetadata",
         "apiVersion": "meta.k8s.io/v1",

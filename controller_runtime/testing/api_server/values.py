@@ -59,7 +59,7 @@ class Fault:
     """
 
     delay: float = 0.0
-    """Seconds."""
+    """The delay, in seconds."""
     answer: ApiResponse | None = None
     """A response to send instead. The server has acted only if the `after` hook returned this fault."""
     lost: bool = False

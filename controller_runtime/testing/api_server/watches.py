@@ -35,7 +35,7 @@ Show = Callable[[Stored], bytes]
 
 
 class Watch:
-    """An open watch; used by one task. Ends by itself after its timeout."""
+    """An open watch for a single task. It ends after its timeout."""
 
     def __init__(
         self,
@@ -69,7 +69,7 @@ class Watch:
         """The next lines, at least one; empty when the watch is over.
 
         Raises:
-            AnswerLostError: it was cut.
+            AnswerLostError: the watch was cut.
         """
         loop = asyncio.get_running_loop()
         if self._ends is None:
@@ -177,7 +177,7 @@ class Watch:
         self._position = window.position
 
     def _told(self, event: Event) -> bytes | None:
-        """What a change looks like through the selection: leaving it is a deletion, entering it an addition."""
+        """Encode a change for this watch. Leaving the selection is a deletion, and entering it an addition."""
         selection = self._selection
         if not selection.covers(event.key):
             return None

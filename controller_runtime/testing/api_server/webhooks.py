@@ -33,7 +33,7 @@ VALIDATING: Final = (GROUP, "validatingwebhookconfigurations")
 
 
 Condition = Callable[[str, Object, Object], bool]
-"""A match condition: from operation, object and old object (empty for none) to whether it holds."""
+"""A match condition. It takes the operation, the object and the old object (empty if none)."""
 
 
 def _spec_changes(operation: str, new: Object, old: Object) -> bool:
@@ -48,8 +48,10 @@ _OR_ANNOTATIONS: Final = re.compile(
     + r"(?P<keys>'[^']+'(?:, '[^']+')*)"
     + re.escape(
         "].exists(key, "
-        "(has(object.metadata.annotations) && key in object.metadata.annotations ? object.metadata.annotations[key] : '') != "
-        "(has(oldObject.metadata.annotations) && key in oldObject.metadata.annotations ? oldObject.metadata.annotations[key] : ''))"
+        "(has(object.metadata.annotations) && key in object.metadata.annotations "
+        "? object.metadata.annotations[key] : '') != "
+        "(has(oldObject.metadata.annotations) && key in oldObject.metadata.annotations "
+        "? oldObject.metadata.annotations[key] : ''))"
     )
 )
 _KNOWN: Final[Mapping[str, Condition]] = {
@@ -82,13 +84,13 @@ def condition_of(expression: str) -> Condition | None:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A webhook that has to be asked, and with what."""
+    """A pending webhook call and its review."""
 
     webhook: Object
     review: bytes
     key: str
     service: Object | None = None
-    """The Service it dials, if it does and there is one."""
+    """The webhook's Service, if it names one that exists."""
 
     @property
     def name(self) -> str:
@@ -97,7 +99,7 @@ class Call:
 
 
 class ReviewNeededError(Exception):
-    """The write cannot go on before this webhook has answered."""
+    """The write cannot continue until this webhook has responded."""
 
     def __init__(self, call: Call) -> None:
         self.call = call
@@ -199,10 +201,10 @@ class Reviews:
 
 
 def check_configuration(route: Route, item: Object) -> None:
-    """Refuses what cannot be done here.
+    """Reject a webhook configuration that this server does not support.
 
     Raises:
-        RefusalError: 422 for a match condition that is not understood.
+        RefusalError: 422 for a match condition that is not supported.
     """
     if route.kind.shelf not in (MUTATING, VALIDATING):
         return
@@ -297,7 +299,7 @@ def _patched(webhook: Object, route: Route, item: Object, response: Object) -> O
 
 
 def internal_error(message: str) -> RefusalError:
-    """A 500, as the API server words it."""
+    """Return a 500 error with the API server's message."""
     details = {"causes": [{"message": message}]}
     return RefusalError(500, "InternalError", f"Internal error occurred: {message}", details=details)
 

@@ -45,7 +45,7 @@ Observer = Callable[[ResourceType, Stored], None]
 
 
 class Written(msgspec.Struct, frozen=True):
-    """The outcome: the object as stored (or as it would be, in a dry run), and whether it is new."""
+    """The result of a write: the object as stored (or as it would be, in a dry run), and whether it is new."""
 
     stored: Stored
     created: bool
@@ -180,7 +180,10 @@ class Writes:
         merged = self._ownership.applied(kind, live, applied, request, moment, route.subresource)
         if old is None:
             if metadata.get("uid"):
-                why = f"uid mismatch: the provided object specified uid {metadata['uid']}, and no existing object was found"
+                why = (
+                    f"uid mismatch: the provided object specified uid {metadata['uid']}, "
+                    "and no existing object was found"
+                )
                 raise conflict(kind.group, kind.plural, route.name, why)
             return self._create(route, merged, request, applied=True)
         item = kind.to_stored({name: value for name, value in merged.items() if name not in ("apiVersion", "kind")})
@@ -274,7 +277,7 @@ def _check_uid(route: Route, metadata: Mapping[str, Any], old: Stored) -> None:
 
 
 def _unchanged(item: Object, before: Object) -> bool:
-    """Equal but for the times of managed fields and for the version a client may have sent."""
+    """Whether the objects are equal, ignoring the times of managed fields and the resourceVersion."""
     if item.keys() != before.keys():
         return False
     if any(item[name] != before[name] for name in item if name != "metadata"):

@@ -95,7 +95,7 @@ def built_programs() -> Programs | None:
 
 
 def check_buildable() -> None:
-    """Raises ``GoMissingError`` if ``build_programs`` would: nothing is in the cache and there is no Go."""
+    """Raise ``GoMissingError`` if the programs are not cached and Go is not installed."""
     if built_programs() is None:
         _find_go()
 

@@ -40,7 +40,7 @@ class Cluster(abc.ABC):
     @property
     @abc.abstractmethod
     def folder(self) -> Path:
-        """A temporary folder for files that go with this cluster."""
+        """A temporary folder for this cluster's files."""
 
     @property
     @abc.abstractmethod

@@ -11,7 +11,7 @@ from pathlib import Path
 from controller_runtime.testing.control_plane.build import Programs
 
 _ETCD_BYTES = 8 * 1024**3
-# Storage, certificates, autoscaling and the like: no test asks for them. A start takes 5 s without them, 8 s with.
+# No test needs storage, certificates, autoscaling and the like. Disabling them cuts startup from 8 s to 5 s.
 _CONTROLLERS_NOT_NEEDED = (
     "certificatesigningrequest-approving-controller",
     "certificatesigningrequest-cleaner-controller",
@@ -66,7 +66,7 @@ def etcd_command(programs: Programs, folder: Path, *, clients: str, peers: str) 
 def api_server_command(
     programs: Programs, folder: Path, *, port: int, etcd: str, audit_log: Path | None, flags: Sequence[str]
 ) -> list[str]:
-    """kube-apiserver with TLS, tokens and RBAC, on a port it shares with the socket that reserves it."""
+    """Return the command for kube-apiserver with TLS, tokens and RBAC. It shares its port with the reserving socket."""
     audit = [
         f"--audit-policy-file={folder / 'audit-policy.json'}",
         f"--audit-log-path={audit_log}",

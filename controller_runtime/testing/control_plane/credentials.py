@@ -38,7 +38,7 @@ def write_service_account_keys(folder: Path) -> None:
 
 
 def write_kubeconfig(path: Path, *, server: str, authority: Path, user: str, token: str) -> None:
-    """Writes a kubeconfig with one context, readable by its owner only; JSON, which is YAML too."""
+    """Write a kubeconfig with one context, as JSON. Only its owner can read it."""
     content = {
         "apiVersion": "v1",
         "kind": "Config",

@@ -34,7 +34,7 @@ _LOOK_MILLISECONDS = 250
 
 
 class KeeperError(RuntimeError):
-    """The keeper could not do what was asked, or has ended."""
+    """A keeper command failed, or the keeper has exited."""
 
 
 class Keeper:
@@ -65,15 +65,15 @@ class Keeper:
         return int(answer["pid"])
 
     def signal(self, name: str, number: signal.Signals) -> None:
-        """Sends a signal to a server; nothing happens if it has ended."""
+        """Send a signal to a server. Do nothing if it has exited."""
         self._ask(order="signal", name=name, number=int(number))
 
     def kill(self, name: str) -> None:
-        """Kills a server, stopped or not, and returns when it is gone."""
+        """Kill a server, even a paused one, and wait until it is gone."""
         self._ask(order="kill", name=name)
 
     def exit_code(self, name: str) -> int | None:
-        """How a server ended (negative: by that signal), None while it runs."""
+        """Return a server's exit code (negative for a signal), or None while it runs."""
         code: int | None = self._ask(order="exit_code", name=name)["exit_code"]
         return code
 
@@ -100,11 +100,11 @@ class Keeper:
                 stdin.write(json.dumps(order).encode() + b"\n")
                 stdin.flush()
             except BrokenPipeError:
-                raise KeeperError("The keeper of the control plane's servers has ended, and they with it.") from None
+                raise KeeperError("The keeper of the control plane's servers has exited, which killed them.") from None
             ready, _, _ = select.select([stdout], [], [], _ANSWER_WITHIN)
             line = stdout.readline() if ready else b""
         if not line:
-            raise KeeperError("The keeper of the control plane's servers does not answer.")
+            raise KeeperError("The keeper of the control plane's servers does not respond.")
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
             raise KeeperError(answer["error"])
@@ -112,7 +112,7 @@ class Keeper:
 
 
 class _Servers:
-    """Inside the keeper: the children by name."""
+    """The keeper's child processes, by name."""
 
     def __init__(self) -> None:
         self._children: dict[str, subprocess.Popen[bytes]] = {}

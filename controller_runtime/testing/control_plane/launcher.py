@@ -149,7 +149,7 @@ class ControlPlane(Cluster):
 
     @property
     def folder(self) -> Path:
-        """Keys, logs, data: removed with the control plane unless ``keep_folder`` was set."""
+        """The folder with keys, logs and data. It is removed on stop, unless ``keep_folder`` is set."""
         if self._folder is None:
             raise ControlPlaneError("This control plane was not started.")
         return self._folder
@@ -184,9 +184,8 @@ class ControlPlane(Cluster):
     def request(self, method: str, path: str, body: object = None, *, timeout: float = 10.0) -> Any:
         """Send a request as the administrator. Return the decoded response, or None for 404.
 
-        Raises
-        ``ControlPlaneError`` for any other error status, and ``OSError`` (``TimeoutError``, ``ConnectionRefusedError``)
-        if there is no response.
+        Raises ``ControlPlaneError`` for any other error status, and ``OSError`` (``TimeoutError``,
+        ``ConnectionRefusedError``) if there is no response.
         """
         request = urllib.request.Request(
             f"{self.server}{path}",
@@ -228,7 +227,7 @@ class ControlPlane(Cluster):
             self.resume_api_server()
 
     def kill_api_server(self) -> None:
-        """Ends the API server with SIGKILL: watches break, connections are refused until ``restart_api_server``."""
+        """Kill the API server with SIGKILL. Watches break, and connections fail until ``restart_api_server``."""
         self._running().kill(_API_SERVER)
 
     def restart_api_server(self) -> None:

@@ -146,7 +146,7 @@ class GarbageCollector:
 
 
 def _owners(owners: list[Owner]) -> dict[str, Any]:
-    """The whole list, as a merge patch replaces it."""
+    """Encode the complete list of owner references, because a merge patch replaces the list."""
     bodies = []
     for owner in owners:
         body: dict[str, Any] = {

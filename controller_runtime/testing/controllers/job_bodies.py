@@ -92,7 +92,7 @@ def condition_body(condition: Condition) -> Body:
 
 
 def _fields(status: JobStatus) -> Body:
-    """The status as the API shows it: counts that are 0 are left out, but for `ready` and `terminating`."""
+    """Return the status as JSON values. Zero counts are omitted, except `ready` and `terminating`."""
     uncounted = status.uncounted_terminated_pods
     fields: Body = {
         "startTime": status.start_time,

@@ -126,14 +126,14 @@ def staffing(job: Job, seen: Survey, wait: float) -> Staffing:
 
 
 def is_complete(job: Job, seen: Survey, active: int) -> bool:
-    """Whether enough pods succeeded and none is left to do anything."""
+    """Whether enough pods succeeded and none is still active."""
     if active:
         return False
     return seen.succeeded > 0 if job.spec.completions is None else seen.succeeded >= job.spec.completions
 
 
 def success(now: datetime) -> Condition:
-    """The condition that says that enough pods succeeded."""
+    """Return the `SuccessCriteriaMet` condition."""
     return condition("SuccessCriteriaMet", "CompletionsReached", "Reached expected number of succeeded pods", now)
 
 
@@ -228,7 +228,7 @@ def _with(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition,
 
 
 def _restarted_too_often(job: Job, pods: Sequence[Pod]) -> bool:
-    """For `OnFailure` the restarts of live pods' containers are the attempts (B137)."""
+    """Whether container restarts reached the backoff limit. This applies only to `OnFailure` (B137)."""
     if job.spec.restart_policy != "OnFailure":
         return False
     live = [pod.status for pod in pods if pod.status.phase in ("Pending", "Running")]

@@ -49,7 +49,7 @@ class JobController:
         self._recorder = recorder
         self._failures: dict[str, Failures] = {}
         self._numbers: dict[str, int] = {}
-        """By UID of the Job: the number of its next pod."""
+        """The number of each Job's next pod, by Job UID."""
         backoff, workers = retry_backoff(settings.job_retry_seconds), settings.concurrency
         self._controller = Controller("job", self._sync, concurrency=workers, backoff=backoff, expected_errors=LIFE)
         self._orphans = Controller(
@@ -129,7 +129,7 @@ class JobController:
         await self._requests.patch(POD, self._pods, pod.metadata, release_patch(pod), PatchType.STRATEGIC)
 
     async def delete(self, pod: Pod) -> None:
-        """Delete a pod with its own grace."""
+        """Delete a pod with its own grace period."""
         await self._requests.delete(POD, self._pods, pod.metadata)
 
     async def create(self, job: Job) -> None:
@@ -230,7 +230,7 @@ class _Look:
         return status
 
     async def _delete(self, pods: tuple[Pod, ...], status: JobStatus, *, count: bool) -> JobStatus:
-        """Delete pods; those that are not to be counted lose their finalizer first."""
+        """Delete pods. First remove the finalizer from those that must not be counted."""
         for pod in pods:
             try:
                 if not count and pod.tracked:

@@ -51,7 +51,7 @@ class Pulse:
 
 
 def ready_status(node: Node) -> str | None:
-    """The status of its Ready condition; None without one."""
+    """The status of the node's Ready condition; None without one."""
     condition = find(node.status.conditions, "Ready")
     return None if condition is None else condition.status
 
@@ -98,18 +98,18 @@ def no_schedule_taints(node: Node, now: datetime) -> tuple[Taint, ...] | None:
 
 
 def no_execute_key(node: Node) -> str | None:
-    """The key of the NoExecute taint its readiness asks for; `not-ready` and `unreachable` exclude each other."""
+    """Return the key of the NoExecute taint that the node's readiness requires: `not-ready` or `unreachable`."""
     return _TAINTS.get(("Ready", ready_status(node) or ""))
 
 
 def has_no_execute(node: Node, keys: Iterable[str] = (NOT_READY, UNREACHABLE)) -> bool:
-    """Whether it has one of these NoExecute taints."""
+    """Whether the node has one of these NoExecute taints."""
     wanted = set(keys)
     return any(taint.effect == NO_EXECUTE and taint.key in wanted for taint in node.spec.taints)
 
 
 def with_no_execute(node: Node, key: str | None, now: datetime) -> tuple[Taint, ...]:
-    """All taints, with exactly this one of the two NoExecute taints, or none."""
+    """Return the node's taints with only this one of the two NoExecute taints, or with neither."""
     keep = [
         taint
         for taint in node.spec.taints
@@ -121,7 +121,7 @@ def with_no_execute(node: Node, key: str | None, now: datetime) -> tuple[Taint, 
 
 
 def zone_of(node: Node) -> str:
-    """The failure domain it is in; empty for none."""
+    """Return the node's zone, or an empty value if it has none."""
     labels = node.metadata.labels
     zone = (labels.get(f"topology.kubernetes.io/{key}", "") for key in ("region", "zone"))
     return ":".join(zone).strip(":")

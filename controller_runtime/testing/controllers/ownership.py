@@ -26,17 +26,17 @@ class Item(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def waits_for_dependents(self) -> bool:
-        """Being deleted in the foreground."""
+        """Whether the object is being deleted in the foreground."""
         return self.metadata.deletion_timestamp is not None and FOREGROUND in self.metadata.finalizers
 
     @property
     def orphans_dependents(self) -> bool:
-        """Being deleted, its dependents are to stay."""
+        """Whether the object is being deleted with the Orphan policy."""
         return self.metadata.deletion_timestamp is not None and ORPHAN in self.metadata.finalizers
 
 
 class State(Enum):
-    """What an owner reference points to."""
+    """The state of the owner that a reference points to."""
 
     SOLID = auto()
     WAITING = auto()

@@ -100,5 +100,5 @@ def version_of(raw: bytes) -> str:
 
 
 def retry_backoff(base: float, cap: float = 60.0) -> Backoff:
-    """Exponential delays without jitter: simulated runs are to be the same each time."""
+    """Return an exponential backoff without jitter, so that simulations are reproducible."""
     return Backoff(base=base, cap=cap, jitter=0.0)

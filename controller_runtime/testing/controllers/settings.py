@@ -10,11 +10,11 @@ class ControllerSettings:
     job_batch_seconds: float = 1.0
     """How long pod changes are batched before their Job is synced. A spec change is synced immediately."""
     job_retry_seconds: float = 1.0
-    """First delay after a request for a Job failed; doubles up to a minute."""
+    """The first retry delay after a failed request for a Job. It doubles up to a minute."""
     job_backoff_seconds: float = 10.0
-    """Delay of a Job's next pod after its first failed one; doubles with each further one."""
+    """The delay before a Job's next pod after its first failure. It doubles with each further failure."""
     job_backoff_limit_seconds: float = 600.0
-    """The longest of these delays."""
+    """The maximum delay before a Job's next pod."""
     job_tells_ends_only: bool = False
     """Write a Job's status only when it ends, with one write for a success. Pods keep their finalizer until deleted.
 
@@ -23,15 +23,15 @@ class ControllerSettings:
     node_monitor_seconds: float = 5.0
     """How often the health of nodes is checked."""
     node_grace_seconds: float = 50.0
-    """Silence of a node's status and lease after which its conditions become Unknown."""
+    """A node's conditions become Unknown after this long without a status or lease update."""
     node_startup_grace_seconds: float = 60.0
-    """The same for a node that never posted a status."""
+    """The grace period of a node that never posted a status."""
     eviction_interval_seconds: float = 10.0
     """At most one node per zone gets a NoExecute taint in this time."""
     unhealthy_zone_share: float = 0.55
     """With this share of unready nodes, a zone of at most `large_zone_nodes` gets no more NoExecute taints."""
     large_zone_nodes: int = 50
-    """A larger unhealthy zone goes on, at a tenth of the speed."""
+    """In an unhealthy zone with more nodes than this, tainting continues at a tenth of the rate."""
     pod_garbage_seconds: float = 20.0
     """How often pod garbage collection runs."""
     vanished_node_seconds: float = 40.0
@@ -41,4 +41,4 @@ class ControllerSettings:
     stale_disruption_seconds: float = 120.0
     """A `DisruptionTarget` condition is reset after this time if the pod is not being deleted."""
     concurrency: int = 5
-    """Workers of each controller."""
+    """The number of workers per controller."""

@@ -1,10 +1,10 @@
-"""Times as the API writes them, and back. Pure."""
+"""Formats and parses API timestamps."""
 
 from datetime import UTC, datetime
 
 
 def stamp(now: datetime) -> str:
-    """A `metav1.Time`: RFC 3339, whole seconds, UTC."""
+    """Format a `metav1.Time`: RFC 3339, whole seconds, UTC."""
     return now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 

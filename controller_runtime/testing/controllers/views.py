@@ -21,7 +21,7 @@ TRACKING = "batch.kubernetes.io/job-tracking"
 
 
 class Owner(OwnerReference, frozen=True, gc=False, rename="camel"):
-    """An owner reference with what garbage collection and rewriting need of it."""
+    """An owner reference with all fields that garbage collection reads or rewrites."""
 
     block_owner_deletion: bool | None = None
 
@@ -69,7 +69,7 @@ class ContainerState(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What the kubelet says of a container."""
+    """A container's status."""
 
     name: str = ""
     restart_count: int = 0
@@ -127,7 +127,7 @@ class Pod(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def runs_well(self) -> bool:
-        """Active, and no container of it had to start again."""
+        """Whether the pod is active and none of its containers has restarted."""
         statuses = (*self.status.init_container_statuses, *self.status.container_statuses)
         return self.active and not any(each.restart_count for each in statuses)
 
@@ -170,7 +170,7 @@ class FailureRule(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class FailurePolicy(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What failed pods mean to a Job; the first rule that matches decides."""
+    """A Job's pod failure policy. The first matching rule applies."""
 
     rules: tuple[FailureRule, ...] = ()
 
@@ -187,7 +187,7 @@ _template = msgspec.json.Decoder(_Template)
 
 
 class JobSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What a Job asks for. `template` is passed on as it is, and stays text until a pod is made of it."""
+    """A Job's spec. `template` stays encoded until a pod is created from it."""
 
     template: msgspec.Raw = msgspec.Raw(b"{}")
     parallelism: int = 1
@@ -237,7 +237,7 @@ class Job(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def finished(self) -> Condition | None:
-        """The condition that says so, if it is Complete or Failed."""
+        """The Job's Complete or Failed condition, if it has finished."""
         for condition in self.status.conditions:
             if condition.type in ("Complete", "Failed") and condition.status == "True":
                 return condition
@@ -245,7 +245,7 @@ class Job(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def replaces_only_failed(self) -> bool:
-        """Whether a pod that is being deleted is replaced, and counted, only when it is over."""
+        """Whether a terminating pod is replaced and counted only after it has ended."""
         return self.spec.pod_replacement_policy == "Failed" or self.spec.pod_failure_policy is not None
 
 
@@ -262,14 +262,14 @@ class Taint(msgspec.Struct, frozen=True, gc=False, rename="camel", omit_defaults
 
 
 class NodeSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What is wanted of a node."""
+    """A node's spec."""
 
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
 
 
 class NodeStatus(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What its kubelet says."""
+    """A node's status."""
 
     conditions: tuple[Condition, ...] = ()
 
@@ -283,7 +283,7 @@ class Node(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class LeaseSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """When it was renewed last."""
+    """A Lease's spec, with the time of its last renewal."""
 
     renew_time: str | None = None
 
@@ -307,14 +307,14 @@ class Requirement(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class LabelSelector(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """Which pods; an empty one selects all."""
+    """A label selector. An empty one selects all pods."""
 
     match_labels: dict[str, str] = {}
     match_expressions: tuple[Requirement, ...] = ()
 
 
 class BudgetSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """At most one of the two bounds is set; numbers, or percentages as text."""
+    """A PodDisruptionBudget's spec. At most one bound is set, as a number or a percentage string."""
 
     min_available: int | str | None = None
     max_unavailable: int | str | None = None
@@ -322,7 +322,7 @@ class BudgetSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class BudgetStatus(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What evictions obey."""
+    """A PodDisruptionBudget's status, which the eviction API enforces."""
 
     observed_generation: int = 0
     disrupted_pods: dict[str, str] = {}

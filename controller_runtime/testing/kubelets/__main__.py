@@ -1,4 +1,4 @@
-"""`python -m controller_runtime.testing.kubelets`: simulated nodes as a process, until SIGTERM. Prints `ready` when all nodes exist."""
+"""Runs simulated nodes as a process until SIGTERM. Prints `ready` when all nodes exist."""
 
 import argparse
 import asyncio
@@ -17,7 +17,7 @@ from controller_runtime.transport import Client, ConfigError, load_config
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Parse the command line and serve; the process's exit code."""
+    """Parse the command line, serve, and return the exit code."""
     parser = _parser()
     options = parser.parse_args(arguments)
     logging.basicConfig(level=options.log_level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s")
@@ -34,7 +34,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 async def _serve(options: argparse.Namespace) -> None:
-    gc.set_threshold(50_000, 20, 50)  # what is decoded holds no cycles
+    gc.set_threshold(50_000, 20, 50)  # decoded objects have no reference cycles
     loop = asyncio.get_running_loop()
     stopped = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -83,17 +83,17 @@ async def _say_ready(kubelets: Kubelets) -> None:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m controller_runtime.testing.kubelets", description=__doc__)
     add = parser.add_argument
-    add("--kubeconfig", type=Path, help="default: as kubectl finds one")
+    add("--kubeconfig", type=Path, help="default: the same as kubectl's")
     add("--nodes", type=int, default=1)
     add("--name-format", default="node-{:04d}")
-    add("--label", action="append", default=[], metavar="KEY=VALUE", help="of every node; repeatable")
-    add("--taint", action="append", default=[], metavar="KEY=VALUE:EFFECT", help="of every node; repeatable")
-    add("--namespace", help="whose pods are run; default: of all namespaces")
+    add("--label", action="append", default=[], metavar="KEY=VALUE", help="label for every node; repeatable")
+    add("--taint", action="append", default=[], metavar="KEY=VALUE:EFFECT", help="taint for every node; repeatable")
+    add("--namespace", help="run only the pods of this namespace (default: all)")
     add("--step-seconds", type=float, default=0.2, help="how long a container runs without a rule")
-    add("--speed", type=float, default=1.0, help="divides the kubelets' own delays (back-off, observation, boot)")
-    add("--heartbeat-seconds", type=float, default=10.0, help="node status heartbeats; 0 is off")
-    add("--lease-seconds", type=float, default=0.0, help="node lease heartbeats; 0 is off")
-    add("--every-status", action="store_true", help="write each status of a pod, also when a newer one is there")
+    add("--speed", type=float, default=1.0, help="speed-up factor for backoff, polling and boot delays")
+    add("--heartbeat-seconds", type=float, default=10.0, help="interval of node status heartbeats; 0 is off")
+    add("--lease-seconds", type=float, default=0.0, help="interval of node lease heartbeats; 0 is off")
+    add("--every-status", action="store_true", help="write every pod status instead of merging updates")
     add(
         "--rule",
         action="append",
@@ -101,7 +101,7 @@ def _parser() -> argparse.ArgumentParser:
         help="[key=pattern,...]:outcome[=value][,option=value,...]; first match wins",
     )
     add("--serve-logs", action="store_true", help="serve container logs to an API server on this machine")
-    add("--ledger", type=Path, help="append what ran as JSON lines")
+    add("--ledger", type=Path, help="file to append container starts and ends to, as JSON lines")
     add("--log-level", default="warning")
     return parser
 

@@ -26,7 +26,7 @@ class Phase(Enum):
 
 
 class Termination(msgspec.Struct, frozen=True, kw_only=True):
-    """How a container ended; times are of the machine's clock."""
+    """How a container ended; times use the state machine's clock."""
 
     exit_code: int
     reason: str
@@ -51,7 +51,7 @@ class Termination(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(slots=True, kw_only=True)
 class ContainerRun:
-    """Mutable state of one container; changed by the pod machine only. Times are of the machine's clock, in seconds."""
+    """The mutable state of one container, changed only by `PodRun`. Times are seconds on its clock."""
 
     spec: Container
     init: bool
@@ -75,12 +75,12 @@ class ContainerRun:
 
     @property
     def succeeded(self) -> bool:
-        """Ended with exit code 0."""
+        """Whether the container exited with code 0."""
         return self.phase is Phase.TERMINATED and self.termination is not None and self.termination.exit_code == 0
 
     @property
     def failed(self) -> bool:
-        """Ended with another exit code."""
+        """Whether the container exited with a nonzero code."""
         return self.phase is Phase.TERMINATED and not self.succeeded
 
     @property

@@ -62,8 +62,9 @@ class Kubelets:
         every_status: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        """Create it inside a running loop. A `namespace` of None serves all namespaces; a period of 0 disables
-        heartbeats.
+        """Create it inside a running loop.
+
+        A `namespace` of None serves all namespaces. A period of 0 disables heartbeats.
 
         All nodes share the writers, so under load a pod's whole lifetime may be merged into one write. That puts less
         load on the API server than real kubelets would. `every_status` disables the merging.
@@ -88,7 +89,7 @@ class Kubelets:
         self._reports: dict[str, StatusReport] = {}
         self._finished: set[str] = set()
         self._leftovers: dict[str, Pod] = {}
-        """Pods to read live (an earlier kubelet's), or finished ones to delete; by UID."""
+        """Pods to resume from an earlier kubelet, and finished pods to delete, by UID."""
         self._attempts: dict[str, int] = {}
         self._timers = Timers(self._fire)
         self._writes = WorkQueue("kubelets", backoff=Backoff(base=0.1, cap=10.0))
@@ -153,7 +154,7 @@ class Kubelets:
             self._admit(node, pod)
 
     async def delete_node(self, name: str) -> None:
-        """Delete the Node object; its containers are gone, its pods stay until the cluster collects them."""
+        """Delete the Node object and its containers. Its pods remain until garbage collection deletes them."""
         node = await self._nodes.delete(name)
         for uid in list(node.pods):
             self._drop(uid, vanish=True)
@@ -169,7 +170,7 @@ class Kubelets:
             await self._nodes.patch_ready(node, "Unknown", UNKNOWN)
 
     async def up(self, name: str) -> None:
-        """The kubelet runs again on the same boot: containers that ended meanwhile are reported, the next ones start.
+        """Start the kubelet again without a reboot. It reports containers that ended meanwhile, and starts the next.
 
         A machine that is off stays off: see `power_on`.
         """
@@ -179,7 +180,7 @@ class Kubelets:
             self._wake(node)
 
     async def restart_kubelet(self, name: str) -> None:
-        """The kubelet process is replaced: Ready goes False and True again, containers run on, the boot ID stays."""
+        """Restart the kubelet. Ready turns False and then True; containers keep running and the boot ID stays."""
         node = self._node(name)
         node.up = False
         await self._nodes.patch_ready(node, "False", NOT_READY)

@@ -56,7 +56,7 @@ class Power(Enum):
 
 @dataclass(slots=True, eq=False)
 class SimulatedNode:
-    """One node. `up` is false while it is down: it then writes nothing and its pods stand still."""
+    """One node. While `up` is false, it writes nothing and its pods make no progress."""
 
     name: str
     address: str
@@ -115,7 +115,7 @@ class Nodes:
         return node
 
     async def delete(self, name: str) -> SimulatedNode:
-        """Delete the Node object and simulate it no more."""
+        """Delete the Node object and stop simulating it."""
         node = self._nodes.pop(name)
         node.registered = node.up = False
         with contextlib.suppress(NotFound):
@@ -201,7 +201,7 @@ class Nodes:
                 renewal = {"spec": {"renewTime": self._micro_time()}}
                 await self._client.patch(LEASE, node.name, renewal, PatchType.MERGE, namespace=LEASE_NAMESPACE)
         except NotFound:
-            _logger.info("node %s: its %s object is gone, its heartbeats end", node.name, kind)
+            _logger.info("node %s: its %s object is gone; stopping heartbeats", node.name, kind)
             node.registered = node.registered and kind != "status"
         except (ApiError, TransportError) as error:
             _logger.debug("node %s: heartbeat failed: %s", node.name, error)

@@ -12,7 +12,7 @@ from controller_runtime.transport import ApiError, Client, Conflict, NotFound, P
 
 
 class PodRequests:
-    """Status patches, final deletions, live reads."""
+    """Patches pod statuses, finishes deletions and reads pods live."""
 
     def __init__(self, client: Client) -> None:
         self._client = client

@@ -98,7 +98,7 @@ class PodRun:
 
     @property
     def attempts(self) -> int:
-        """Attempts this pod counts for: one, and one for each restart in place."""
+        """The number of attempts in this pod: one, plus one for each restart in place."""
         return 1 + max((run.restarts for run in self.containers), default=0)
 
     def advance(self, now: float) -> None:
@@ -266,7 +266,10 @@ class PodRun:
         run.observe_at = NEVER
         if not is_image(run.spec.image):
             image = run.spec.image
-            message = f'Failed to apply default image tag "{image}": couldn\'t parse image name "{image}": invalid reference format'
+            message = (
+                f'Failed to apply default image tag "{image}": '
+                f'couldn\'t parse image name "{image}": invalid reference format'
+            )
             self._wait(run, "InvalidImageName", message)
             run.retry_at = now + self.timing.mount_retry_seconds / self.timing.speed
             return
@@ -342,7 +345,10 @@ class PodRun:
         elif "terminated" in run.shown["state"]:
             meta, (minutes, seconds) = self.pod.metadata, divmod(run.delay, 60)
             delay = f"{minutes:g}m{seconds:g}s" if minutes else f"{seconds:g}s"
-            text = f"back-off {delay} restarting failed container={run.spec.name} pod={meta.name}_{meta.namespace}({meta.uid})"
+            text = (
+                f"back-off {delay} restarting failed container={run.spec.name} "
+                f"pod={meta.name}_{meta.namespace}({meta.uid})"
+            )
             run.last_termination = run.termination
             self._wait(run, "CrashLoopBackOff", text)
         else:

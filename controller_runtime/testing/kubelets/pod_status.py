@@ -19,7 +19,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class StatusReport:
-    """What has been written of one pod's status; `patch` gives the next write."""
+    """Tracks the written status of one pod. `patch` returns the next write."""
 
     def __init__(self, run: PodRun, *, host_ip: str) -> None:
         self._run = run
@@ -49,9 +49,7 @@ class StatusReport:
     def _news(self, now: float) -> bytes | None:
         wanted = render(self._run, host_ip=self._host_ip)
         body = {key: value for key, value in wanted.items() if self._written.get(key) != value}
-        for key in (
-            _ADDRESSES & body.keys()
-        ):  # merged by address: a node that came back with another would leave its pods two
+        for key in _ADDRESSES & body.keys():  # merged by address, so a changed node address would give the pod two
             body[key] = [{"$patch": "replace"}, *body[key]]
         conditions = self._changed_conditions(timestamp(now + self._run.offset))
         if conditions:

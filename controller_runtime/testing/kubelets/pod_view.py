@@ -44,7 +44,7 @@ class ConfigMapVolume(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class Volume(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A volume; other sources than ConfigMaps are always there."""
+    """A volume. Sources other than ConfigMaps are assumed to exist."""
 
     name: str = ""
     config_map: ConfigMapVolume | None = None
@@ -186,7 +186,7 @@ def labels_of(pod: Pod) -> Labels:
 
 
 def pulled_package(container: str) -> str:
-    """The package whose image a pull pod's container has; "" for an agent's."""
+    """Return the package whose image this pull container uses, or "" for an agent image."""
     return container.removeprefix("pull-").rstrip("-0123456789") if container.startswith("pull-") else ""
 
 

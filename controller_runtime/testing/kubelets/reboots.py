@@ -15,7 +15,7 @@ _logger = logging.getLogger(__name__)
 
 
 class Reboots:
-    """Turns machines off and on. `went_down` and `booted` tell the kubelets, which own the pods."""
+    """Turns machines off and on. `went_down` and `booted` notify the kubelets, which own the pods."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class Reboots:
         return True
 
     async def _stay_off(self, node: SimulatedNode) -> None:
-        """Also write what the node controller would: where heartbeats are off, it cannot notice the silence."""
+        """Keep the node off and mark it Unknown, since the node controller cannot detect that without heartbeats."""
 
         async def mark_unknown() -> None:
             if node.power is Power.OFF and self._nodes.get(node.name) is node:

@@ -36,7 +36,7 @@ class Timers:
         self._due.pop(key, None)
 
     def close(self) -> None:
-        """Fire nothing any more."""
+        """Cancel all timers."""
         self._due.clear()
         self._heap.clear()
         self._arm(math.inf)

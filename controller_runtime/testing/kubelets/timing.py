@@ -19,18 +19,18 @@ class Timing:
     step_seconds: float = 0.2
     """How long a container runs when no rule says otherwise."""
     step_of: Callable[[Step], float] | None = None
-    """The same for each container by itself; wins over `step_seconds`."""
+    """Returns the run time of each container. It overrides `step_seconds`."""
     pull_of: Callable[[str, str], float] | None = None
-    """How long a node (the first argument) takes to pull an image of a NodeWright's pod. Without it, no time."""
+    """Returns how long a node takes to pull an image of a NodeWright's pod. If unset, pulls are instant."""
     look_seconds: float = 1.0
-    """Until a started container is seen running (PLEG period); one that ends sooner is never reported as running."""
+    """The delay until a container is reported as running (the PLEG period). A shorter container never is."""
     terminate_seconds: float = 0.1
     """How long a container takes to end after SIGTERM."""
     back_off_seconds: float = 10.0
     back_off_limit_seconds: float = 300.0
     mount_retry_seconds: float = 2.0
     boot_seconds: float = 1.0
-    """How long a node is away when it reboots."""
+    """How long a node is down when it reboots."""
     silence_seconds: float = 50.0
     """How long a node that never boots again still reads Ready: the node controller's grace period."""
     speed: float = 1.0

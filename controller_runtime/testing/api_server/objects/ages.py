@@ -7,7 +7,7 @@ UNKNOWN: Final = "<unknown>"
 
 
 def parse_time(text: object) -> datetime | None:
-    """An RFC 3339 time, with or without fractions of a second; None for anything else."""
+    """Parse an RFC 3339 time, with or without fractional seconds. Return None for anything else."""
     if not isinstance(text, str) or not text:
         return None
     try:
@@ -18,12 +18,12 @@ def parse_time(text: object) -> datetime | None:
 
 
 def age(moment: datetime | None, now: datetime) -> str:
-    """How long ago it was: `5s`, `3m20s`, `4h`, `2d3h`; `<unknown>` without a time."""
+    """Format the age of a timestamp: `5s`, `3m20s`, `4h`, `2d3h`; `<unknown>` without a time."""
     return UNKNOWN if moment is None else duration((now - moment).total_seconds())
 
 
 def duration(seconds: float) -> str:
-    """A duration the way users read it, with two units while the larger one is small; the future is `<invalid>`."""
+    """Format a duration, with two units while the larger one is small. A future time gives `<invalid>`."""
     whole = int(seconds)
     if whole < -1:
         return "<invalid>"

@@ -40,7 +40,7 @@ from controller_runtime.testing.api_server.objects.typed_objects import (
 from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, same
 
 MOST_UPDATERS: Final = 10
-"""Entries of updates beyond this are folded into `ancient-changes`, oldest first."""
+"""Update entries beyond this number are merged into `ancient-changes`, oldest first."""
 _ANCIENT: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _SELF: Final = "current-operation"
@@ -72,7 +72,7 @@ class ApplyError(Exception):
 
 @dataclass(frozen=True)
 class Conflict:
-    """One field that another manager owns: who, in Kubernetes' words, and where."""
+    """A field that another manager owns. The manager is formatted as in Kubernetes' messages."""
 
     manager: str
     field: str
@@ -80,7 +80,7 @@ class Conflict:
 
     @property
     def message(self) -> str:
-        """As the cause of the `Status` says it, with the reason FieldManagerConflict."""
+        """The message of the `Status` cause, whose reason is FieldManagerConflict."""
         return f"conflict with {self.manager}"
 
 
@@ -104,16 +104,16 @@ class ApplyConflict(Exception):  # noqa: N818 - named after what Kubernetes call
 
     @property
     def managers(self) -> list[str]:
-        """Who owns the fields, in Kubernetes' words."""
+        """The managers that own the fields, formatted as in Kubernetes' messages."""
         return sorted({conflict.manager for conflict in self.conflicts})
 
     @property
     def fields(self) -> list[str]:
-        """The fields in question."""
+        """The conflicting fields."""
         return [conflict.field for conflict in self.conflicts]
 
 
-# --- what both writes need ---------------------------------------------------------------------------------------------
+# --- what both writes need ------------------------------------------------------------------------------------------
 
 
 def _without_record(obj: JsonObject) -> JsonObject:
@@ -144,14 +144,14 @@ def _time_text(now: datetime) -> str:
 
 @dataclass(frozen=True, kw_only=True)
 class _Write:
-    """What all steps of one write know."""
+    """The context that all steps of one write share."""
 
     schema: MergeSchema
     subresource: str
     reset: frozenset[str] = field(default_factory=frozenset)
 
     def owned(self, fields: set[FieldPath] | FieldSet) -> FieldSet:
-        """Without the fields that a write here cannot change."""
+        """Return the set without the fields that this write cannot change."""
         if not self.reset:
             return frozenset(fields)
         return frozenset(path for path in fields if path[0] not in self.reset)

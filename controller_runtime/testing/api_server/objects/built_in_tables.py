@@ -112,7 +112,7 @@ def _job_status(obj: JsonObject) -> str:
 
 
 def _selector(selector: JsonObject | None) -> str:
-    """A label selector the way a query would say it."""
+    """Format a label selector in query syntax."""
     if selector is None:
         return _NONE
     terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]

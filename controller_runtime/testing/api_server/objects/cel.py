@@ -38,11 +38,11 @@ Check = Callable[[JsonValue], bool]
 
 @dataclass(frozen=True, kw_only=True)
 class Rule:
-    """One rule that could be read: where its `self` is, what it checks, and its message."""
+    """A supported rule: the path of its `self`, its checks and its message."""
 
     below: tuple[str, ...]
     alternatives: tuple[tuple[Check, ...], ...]
-    """One of them has to hold, with all its checks."""
+    """The rule holds if all checks of any one alternative hold."""
     message: str
     field_path: str
     self_type: str
@@ -52,7 +52,7 @@ class Rule:
         return self.below[:1] == (name,)
 
     def errors(self, obj: JsonObject) -> list[FieldError]:
-        """At most one error; none where the rule's `self` is absent."""
+        """Evaluate the rule, which gives at most one error. It passes if its `self` is absent."""
         found, value = _at(obj, self.below)
         if not found or value is None:
             return []
@@ -73,11 +73,11 @@ def _named(below: tuple[str, ...]) -> str:
 
 
 class _NoSuchKeyError(Exception):
-    """A rule asks for a field that is not set."""
+    """A rule reads a field that is not set."""
 
 
 def read_rules(schema: JsonObject, below: tuple[str, ...] = ()) -> tuple[tuple[Rule, ...], tuple[str, ...]]:
-    """All rules of a schema: those that can be evaluated, and the texts of the others."""
+    """Return a schema's supported rules, and the texts of the unsupported ones."""
     rules: list[Rule] = []
     ignored: list[str] = []
     for given in schema.get("x-kubernetes-validations", ()):

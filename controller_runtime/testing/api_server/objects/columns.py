@@ -8,7 +8,7 @@ from controller_runtime.testing.api_server.objects.values import JsonObject
 
 @dataclass(frozen=True, kw_only=True)
 class Column:
-    """One entry of `columnDefinitions`. A priority above 0 is shown for `-o wide` alone."""
+    """One entry of `columnDefinitions`. A priority above 0 is shown only with `-o wide`."""
 
     name: str
     type: str = "string"
@@ -17,7 +17,7 @@ class Column:
     description: str = ""
 
     def definition(self) -> JsonObject:
-        """As JSON."""
+        """Return the column definition as JSON values."""
         return {
             "name": self.name,
             "type": self.type,

@@ -1,6 +1,6 @@
-"""Validation errors about fields, in Kubernetes' words.
+"""Field validation errors, with Kubernetes' messages.
 
-The schema validation makes them; the server turns them into the causes of a `Status` of 422.
+Schema validation creates them, and the server turns them into the causes of a 422 `Status`.
 """
 
 import json
@@ -12,7 +12,7 @@ from controller_runtime.testing.api_server.objects.values import JsonValue, go_f
 
 
 class ErrorType(StrEnum):
-    """What is wrong; the value is the cause's `reason` in a `Status`."""
+    """The type of an error. The value is the cause's `reason` in a `Status`."""
 
     REQUIRED = "FieldValueRequired"
     INVALID = "FieldValueInvalid"
@@ -26,7 +26,7 @@ class ErrorType(StrEnum):
 
 @dataclass(frozen=True)
 class FieldError:
-    """One field's error; `str()` gives the line of the whole answer's message, `message` is the cause's message."""
+    """An error in one field. `str()` gives its line in the response's message; `message` is that of its cause."""
 
     path: str
     """`spec.packages[0].name`; `<nil>` for errors that Kubernetes gives no path."""
@@ -38,7 +38,7 @@ class FieldError:
 
 
 def shown(value: JsonValue) -> str:
-    """A bad value as messages show it: texts in quotes, numbers plain, all else as JSON with sorted keys."""
+    """Format an invalid value: strings in quotes, numbers plain, and the rest as JSON with sorted keys."""
     if isinstance(value, str):
         return go_quoted(value)
     if isinstance(value, float):
@@ -54,24 +54,30 @@ def required(path: str) -> FieldError:
     return FieldError(path, ErrorType.REQUIRED, "Required value")
 
 
-def invalid(path: str, value: JsonValue, detail: str, *, type: ErrorType = ErrorType.INVALID) -> FieldError:  # noqa: A002
+def invalid(
+    path: str,
+    value: JsonValue,
+    detail: str,
+    *,
+    type: ErrorType = ErrorType.INVALID,  # noqa: A002
+) -> FieldError:
     """The value breaks a rule."""
     return FieldError(path, type, f"Invalid value: {shown(value)}: {detail}")
 
 
 def not_supported(path: str, value: JsonValue, supported: Sequence[JsonValue]) -> FieldError:
-    """The value is none of a closed set."""
+    """The value is not one of the allowed values."""
     known = ", ".join(go_quoted(each if isinstance(each, str) else shown(each)) for each in supported)
     return FieldError(path, ErrorType.NOT_SUPPORTED, f"Unsupported value: {shown(value)}: supported values: {known}")
 
 
 def duplicate(path: str, value: JsonValue) -> FieldError:
-    """The value or key is there already."""
+    """The value or key is a duplicate."""
     return FieldError(path, ErrorType.DUPLICATE, f"Duplicate value: {shown(value)}")
 
 
 def too_long(path: str, most: int) -> FieldError:
-    """The text is too long; Kubernetes says bytes and counts letters."""
+    """The string is too long. Kubernetes' message says bytes, although it counts characters."""
     unit = "byte" if most == 1 else "bytes"
     return FieldError(path, ErrorType.TOO_LONG, f"Too long: may not be more than {most} {unit}")
 

@@ -31,7 +31,7 @@ def value_element(value: JsonValue) -> str:
 
 
 def to_fields_v1(fields: Iterable[FieldPath]) -> JsonObject:
-    """As `fieldsV1` holds it; `.` marks a path that is itself in the set and has others below it."""
+    """Encode a set as `fieldsV1`. `.` marks a path that is in the set and also has paths below it."""
     root: JsonObject = {}
     for path in sorted(fields):
         node = root
@@ -49,7 +49,7 @@ def _simplified(node: JsonObject) -> JsonObject:
 
 
 def from_fields_v1(fields: JsonObject) -> FieldSet:
-    """The set that a `fieldsV1` holds."""
+    """Decode a `fieldsV1` into a set of paths."""
     return _decoded(json.dumps(fields, sort_keys=True))
 
 
@@ -72,12 +72,12 @@ def _decoded(fields: str) -> FieldSet:
 
 
 def path_text(path: FieldPath) -> str:
-    """A path as conflicts print it: `.spec.ports[port=80,protocol="TCP"].name`."""
+    """Format a path for a conflict message: `.spec.ports[port=80,protocol="TCP"].name`."""
     return "".join(map(_element_text, path))
 
 
 def in_report_order(fields: Iterable[FieldPath]) -> list[FieldPath]:
-    """As conflicts list them: at each level first what is in the set itself, then what is further down."""
+    """Sort paths as conflict messages do: at each level, the set's own paths come before deeper ones."""
 
     def order(path: FieldPath) -> list[tuple[bool, str]]:
         return [(depth < len(path), element) for depth, element in enumerate(path, start=1)]

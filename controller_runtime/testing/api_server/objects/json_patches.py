@@ -12,7 +12,7 @@ from typing import Any, Final
 from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, json_kind, same
 
 MOST_OPERATIONS: Final = 10_000
-"""The API server refuses longer JSON patches with 413."""
+"""The API server rejects longer JSON patches with 413."""
 UNPROCESSABLE: Final = "the server rejected our request due to an error in our request"
 _INDEX: Final = re.compile(r"[+-]?[0-9]+", re.ASCII)
 _MISSING: Final = "missing value"
@@ -34,7 +34,7 @@ class PatchError(Exception):
 
     @staticmethod
     def unprocessable(cause: str) -> "PatchError":
-        """The 422 of a patch that does not apply."""
+        """Return the 422 error for a patch that cannot be applied."""
         return PatchError(422, UNPROCESSABLE, cause=cause)
 
 
@@ -70,7 +70,7 @@ def merge_patch(document: JsonObject, patch: JsonValue) -> JsonObject:
 
 
 def _merged(document: JsonObject, patch: JsonObject) -> JsonObject:
-    """A new map that shares what the patch does not touch."""
+    """Return the merged map. It shares the parts that the patch does not change."""
     merged = dict(document)
     for key, value in patch.items():
         held = merged.get(key)
@@ -84,7 +84,7 @@ def _merged(document: JsonObject, patch: JsonObject) -> JsonObject:
 
 
 def _without_nulls(value: JsonValue) -> JsonValue:
-    """Without keys whose value is null, at any depth and also inside lists; null elements of lists stay."""
+    """Drop keys whose value is null, at any depth and inside lists. Null list elements are kept."""
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
     if isinstance(value, list):
@@ -149,7 +149,7 @@ def _find(root: JsonValue, pointer: str) -> tuple[JsonValue, str]:
 
 
 class _NotThereError(Exception):
-    """An index that a list does not have; the text is Go's."""
+    """A list index is out of range. The message matches Go's."""
 
 
 def _position(token: str, length: int) -> int:

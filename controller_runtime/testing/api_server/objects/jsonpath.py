@@ -22,7 +22,8 @@ class JsonPathError(ValueError):
 
 
 _STEP: Final = re.compile(
-    r"""\.?\[\?\(@(?P<where>[^()\]]*?)(?:\s*(?P<operator>==|!=|<=|>=|<|>)\s*(?P<literal>"[^"]*"|'[^']*'|[^)\s]+)\s*)?\)\]
+    r"""\.?\[\?\(@(?P<where>[^()\]]*?)
+    (?:\s*(?P<operator>==|!=|<=|>=|<|>)\s*(?P<literal>"[^"]*"|'[^']*'|[^)\s]+)\s*)?\)\]
     |\.?\[(?:'(?P<quoted>(?:[^'\\]|\\.)*)'|"(?P<double>(?:[^"\\]|\\.)*)")\]
     |\.?\[(?P<index>-?\d+)\]
     |\.?\[(?P<start>-?\d*):(?P<end>-?\d*)\]
@@ -49,7 +50,7 @@ class JsonPath:
 
     @staticmethod
     def parse(text: str) -> "JsonPath":
-        """Of a column's `jsonPath`, with or without braces. Raises `JsonPathError`."""
+        """Parse a column's `jsonPath`, with or without braces. Raises `JsonPathError`."""
         path = text.strip().removeprefix("{").removesuffix("}").removeprefix("$")
         steps: list[Step] = []
         at = 0
@@ -62,7 +63,7 @@ class JsonPath:
         return JsonPath(text, tuple(steps))
 
     def find(self, obj: JsonValue) -> list[JsonValue]:
-        """All values at the path, in order; empty where a part of the way is missing."""
+        """Return all values at the path, in order. The result is empty if a part of the path is missing."""
         values = [obj]
         for step in self.steps:
             values = [found for value in values for found in step(value)]

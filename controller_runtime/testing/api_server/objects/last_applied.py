@@ -35,7 +35,7 @@ def apply(
     subresource: str = "",
     api_version: str,
 ) -> JsonObject:
-    """As `objects.apply.apply`, and for the manager `kubectl` with regard to the annotation."""
+    """Like `objects.apply.apply`, but also handle the annotation if the manager is `kubectl`."""
 
     def attempt(*, force: bool) -> JsonObject:
         return apply_strictly(
@@ -71,7 +71,7 @@ def _annotation(obj: Mapping[str, Any]) -> str:
 
 
 def _unchanged_since(live: JsonObject, schema: MergeSchema) -> FieldSet:
-    """The fields that the annotation names and that still are as it says."""
+    """Return the fields whose live values still match the annotation."""
     try:
         last = json.loads(_annotation(live))
     except ValueError:
@@ -86,7 +86,7 @@ def _unchanged_since(live: JsonObject, schema: MergeSchema) -> FieldSet:
 
 
 def _noted(applied: JsonObject) -> str:
-    """What was applied, without the annotation itself, as Go writes JSON."""
+    """Encode the applied object as Go would, without the annotation itself."""
     metadata = dict(applied.get("metadata") or {})
     annotations = {key: value for key, value in (metadata.pop("annotations", None) or {}).items() if key != ANNOTATION}
     if annotations:

@@ -27,7 +27,7 @@ class Writer:
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """What a writer owns, in which version, and since when (RFC 3339; may be empty)."""
+    """A writer's fields, with the API version and the time of its write (RFC 3339, or empty)."""
 
     fields: FieldSet
     version: str
@@ -35,7 +35,7 @@ class Entry:
 
 
 Record: TypeAlias = dict[Writer, Entry]
-"""Who owns what of one object."""
+"""The managed fields of one object, by writer."""
 
 
 def writer_of(operation: str, name: str, version: str, subresource: str) -> Writer:
@@ -64,7 +64,7 @@ def read_record(entries: object) -> Record:
 
 
 def written_record(record: Record) -> list[JsonObject]:
-    """As `metadata.managedFields` holds it: applies first, then by time and name."""
+    """Encode a record as `metadata.managedFields`: applies first, then by time and name."""
 
     def order(manager: Writer) -> tuple[str, ...]:
         entry = record[manager]

@@ -16,7 +16,7 @@ from controller_runtime.testing.api_server.objects.values import JsonObject, Jso
 
 
 class ListType(enum.Enum):
-    """What an apply owns of a list."""
+    """How server-side apply merges a list."""
 
     ATOMIC = "atomic"
     SET = "set"
@@ -24,7 +24,7 @@ class ListType(enum.Enum):
 
 
 class MapType(enum.Enum):
-    """What an apply owns of a map."""
+    """How server-side apply merges a map."""
 
     GRANULAR = "granular"
     ATOMIC = "atomic"
@@ -38,15 +38,15 @@ class MergeSchema:
     list_keys: tuple[str, ...] = ()
     """The keys of an element of a list of type map."""
     key_defaults: Mapping[str, JsonValue] = field(default_factory=dict)
-    """What a missing list key counts as, such as a port's protocol TCP."""
+    """The defaults of list keys, such as TCP for a port's protocol."""
     map_type: MapType = MapType.GRANULAR
     patch_strategies: tuple[str, ...] = ()
-    """Of `merge`, `replace` and `retainKeys`, for strategic merge patch."""
+    """The strategies for strategic merge patch: any of `merge`, `replace` and `retainKeys`."""
     patch_merge_key: str = ""
     fields: Mapping[str, MergeSchema] = field(default_factory=dict)
     items: MergeSchema | None = None
     values: MergeSchema | None = None
-    """Of a map with free keys."""
+    """The schema of the values of a map with free keys."""
     open: bool = False
     """Whether unknown fields are kept (x-kubernetes-preserve-unknown-fields) and treated as free keys."""
     closed: bool = False
@@ -60,7 +60,7 @@ class MergeSchema:
 
     @property
     def patch_strategy(self) -> str:
-        """`merge`, `replace` or nothing, which is replacing lists and merging maps."""
+        """`merge`, `replace`, or no strategy, in which case lists are replaced and maps are merged."""
         return next((strategy for strategy in self.patch_strategies if strategy != "retainKeys"), "")
 
     @property
@@ -77,7 +77,7 @@ class MergeSchema:
         return key in self.fields or (self.values is None and not self.open)
 
     def with_metadata(self, metadata: MergeSchema) -> MergeSchema:
-        """The same kind with this schema of its metadata."""
+        """Return a copy with this schema for its metadata."""
         return replace(self, fields={**self.fields, "metadata": metadata})
 
     @staticmethod

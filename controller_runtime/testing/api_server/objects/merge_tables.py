@@ -30,7 +30,7 @@ def _by(key: str, items: MergeSchema | None = None, *, strategies: tuple[str, ..
 
 
 def _ports(key: str) -> MergeSchema:
-    """Ports are told apart by number and protocol in an apply, by number alone in a strategic patch."""
+    """Return a list of ports, keyed by number and protocol in an apply, and by number in a strategic patch."""
     return replace(_by(key), list_keys=(key, "protocol"), key_defaults={"protocol": "TCP"})
 
 
@@ -135,7 +135,7 @@ _KINDS: Final = {
         always=("spec", "status"),
         spec=_fields(always=("template",), selector=ATOMIC_MAP, template=_POD_TEMPLATE),
         status=_fields(
-            # By type in a strategic patch, yet one field for an apply.
+            # Merged by type in a strategic patch, but atomic in an apply.
             conditions=MergeSchema(patch_strategies=_MERGE, patch_merge_key="type"),
             uncountedTerminatedPods=_fields(
                 failed=MergeSchema(list_type=ListType.SET), succeeded=MergeSchema(list_type=ListType.SET)

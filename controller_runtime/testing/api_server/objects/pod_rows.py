@@ -43,7 +43,7 @@ def _holds(status: JsonObject, kind: str | None) -> bool:
 
 
 def _state(obj: JsonObject, spec: JsonObject, status: JsonObject, now: datetime) -> tuple[int, str, str]:
-    """How many containers are ready, the status word, and the restarts with the time of the last."""
+    """Return the number of ready containers, the status, and the restarts with the time of the last one."""
     sidecars = _sidecars(spec)
     word = status.get("reason") or status.get("phase") or ""
     for each in status.get("conditions") or ():
@@ -70,7 +70,7 @@ def _state(obj: JsonObject, spec: JsonObject, status: JsonObject, now: datetime)
 
 
 def _stuck(init: list[Container], sidecars: set[str], total: int) -> tuple[str | None, int]:
-    """The word for the init container that holds the pod up, if one does, and how many statuses were looked at."""
+    """Return the status of the init container that blocks the pod, if any, and the number of statuses read."""
     for at, each in enumerate(init):
         state = each.get("state") or {}
         ended, waits = state.get("terminated"), state.get("waiting") or {}

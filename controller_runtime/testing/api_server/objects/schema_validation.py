@@ -28,7 +28,7 @@ from controller_runtime.testing.api_server.objects.values import JsonObject, Jso
 
 
 def value_errors(value: JsonValue, schema: JsonObject, path: str) -> list[FieldError]:
-    """What is wrong with a value at this path; the root's path is empty."""
+    """Validate a value at this path. The root's path is empty."""
     errors = list(_type_errors(value, schema, path))
     if value is None:
         return [*errors, *_enum_errors(value, schema, path)]
@@ -55,7 +55,7 @@ _EXACT: Final = float(1 << 53)
 
 
 def json_type(value: JsonValue) -> str:
-    """The OpenAPI type of a value; whole floats count as integers where integers are asked for, elsewhere."""
+    """Return the OpenAPI type of a value. The caller decides whether a whole float counts as an integer."""
     match value:
         case None:
             return "null"
@@ -73,7 +73,7 @@ def json_type(value: JsonValue) -> str:
 
 
 def _named(path: str) -> str:
-    """The field's path in an error: Kubernetes' `<nil>` is the root."""
+    """Format a path for an error. As in Kubernetes, the root is `<nil>`."""
     return path.removeprefix(".") or "<nil>"
 
 
@@ -136,7 +136,7 @@ def _number_errors(value: float, schema: JsonObject, path: str) -> Iterator[Fiel
 
     multiple = schema.get("multipleOf")
     if multiple and isinstance(value, int):
-        multiple = int(multiple)  # the real server's own shortcut, with the error it leads to
+        multiple = int(multiple)  # the real server truncates too, and gives the same error
         if multiple <= 0:
             yield invalid(_named(path), multiple, f"factor MultipleOf declared for {path} must be positive: {multiple}")
     if multiple and value % multiple:
@@ -156,7 +156,7 @@ def _number_errors(value: float, schema: JsonObject, path: str) -> Iterator[Fiel
 
 @lru_cache(maxsize=1024)
 def _pattern(text: str) -> re.Pattern[str]:
-    """Go's `$` is the very end of the text; Python's would let a newline follow."""
+    """Compile a Go pattern. Its `$` matches only at the end, whereas Python's allows a final newline."""
     return re.compile(text[:-1] + r"\Z" if text.endswith("$") and not text.endswith(r"\$") else text)
 
 
@@ -211,7 +211,7 @@ def _map_errors(value: JsonObject, schema: JsonObject, path: str) -> Iterator[Fi
 
 
 def list_errors(value: JsonValue, schema: JsonObject, path: str) -> Iterator[FieldError]:
-    """Duplicates in lists of type set and map, at any depth."""
+    """Find duplicates in lists of type set and map, at any depth."""
     if isinstance(value, dict):
         extra = schema.get("additionalProperties")
         for name, item in value.items():

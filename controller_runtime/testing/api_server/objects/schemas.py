@@ -37,7 +37,7 @@ METADATA_FIELDS: Final = frozenset(
         "uid",
     }
 )
-"""All fields of a metadata; others are dropped whatever a schema says."""
+"""The valid metadata fields. Others are dropped regardless of the schema."""
 _BLOCKING: Final = (
     ErrorType.REQUIRED,
     ErrorType.NOT_SUPPORTED,
@@ -122,7 +122,7 @@ def _prune_root(obj: JsonObject, schema: JsonObject, dropped: list[str]) -> Json
 
 
 def _prune(value: JsonValue, schema: JsonObject | None, path: str, dropped: list[str]) -> JsonValue:
-    """`schema` is None where nothing is known, and then nothing stays."""
+    """Drop unknown fields. If `schema` is None, all fields are unknown."""
     preserves = schema is not None and schema.get("x-kubernetes-preserve-unknown-fields") is True
     if isinstance(value, list):
         items = schema.get("items") if schema else None
@@ -160,7 +160,7 @@ def _below(schema: JsonObject, name: str) -> JsonObject:
 
 
 def _drops_null(schema: JsonObject) -> bool:
-    """A null goes where a schema knows the field, does not allow null and has no default for it."""
+    """Whether a null is dropped: the field is known, not nullable, and has no default."""
     return bool(schema) and not schema.get("nullable") and schema.get("default") is None
 
 

@@ -119,7 +119,7 @@ def _merge_lists(original: list[JsonValue], patch: list[JsonValue], field: Merge
 
 
 def _element(*lists: list[JsonValue]) -> JsonValue:
-    """Any element; all must be of one type and no lists."""
+    """Return a sample element. All elements must have the same type, and none may be a list."""
     items = [item for items in lists for item in items]
     if not items:
         raise PatchError(500, "no elements in any of the given slices")
@@ -158,7 +158,7 @@ def _obey_elements(
 
 
 class _Absent:
-    """Stands for what is not there."""
+    """A sentinel for a missing value."""
 
 
 _ABSENT: Final = _Absent()
@@ -180,7 +180,7 @@ def _merge_elements(merged: list[JsonValue], patch: list[JsonValue], key: str, f
 
 
 def _index(items: list[JsonValue], sought: JsonValue, key: str) -> int:
-    """Where the item is; by merge key unless `key` is empty."""
+    """Return the item's index, comparing by merge key unless `key` is empty."""
     wanted = sought.get(key) if key else sought
     for at, item in enumerate(items):
         if (key in item and item[key] == wanted and same(item[key], wanted)) if key else same(item, wanted):
@@ -210,7 +210,7 @@ def _in_order(merged: list[JsonValue], *, wanted: list[JsonValue], live: list[Js
 
 
 def _merge_ordered(original: JsonObject, patch: JsonObject, directive: str, schema: MergeSchema) -> None:
-    """One `$setElementOrder/LIST` with the list it is about; both are taken out of the patch."""
+    """Apply one `$setElementOrder/LIST` and its list, and remove both from the patch."""
     order = _list_of(patch.pop(directive))
     name = _named(directive, _ORDER, _BAD_ORDER)
     field = schema.field(name)
@@ -285,7 +285,7 @@ def _retain(original: JsonObject, patch: JsonObject) -> None:
 
 
 def _left_of(value: JsonValue, *, with_nulls: bool = False) -> JsonValue:
-    """Return a value that has nothing to merge with, without directives and, unless `with_nulls`, nulls in maps."""
+    """Strip directives from a value that has no live counterpart. Also strip nulls in maps, unless `with_nulls`."""
     kind = type(value)
     if kind is dict:
         if value.get(_DIRECTIVE) is not None or (with_nulls and _DIRECTIVE in value):

@@ -38,7 +38,7 @@ class TableLayout:
         return [column.definition() for column in self.columns]
 
     def row(self, obj: JsonObject, now: datetime) -> JsonObject:
-        """A row's `cells`, and for finished pods the `conditions`; the caller adds `object`."""
+        """Return a row's `cells`, plus `conditions` for a finished pod. The caller adds `object`."""
         row: JsonObject = {"cells": self.cells(obj, now)}
         phase = (obj.get("status") or {}).get("phase")
         if obj.get("kind", "Pod") == "Pod" and self is BUILT_IN_LAYOUTS.get(("", "Pod")) and phase in _FINISHED:
@@ -87,7 +87,7 @@ def _custom(given: Sequence[JsonObject]) -> TableLayout:
 
 
 def _cell(kind: str, value: JsonValue, now: datetime) -> JsonValue:
-    """A value in a column of this type; null where it does not fit."""
+    """Convert a value to the column's type, or to null if it does not fit."""
     match kind, value:
         case "string", _:
             return _printed(value)

@@ -21,11 +21,11 @@ from controller_runtime.testing.api_server.objects.values import JsonObject, Jso
 
 
 class TypedObjectError(ValueError):
-    """An object that does not fit its kind's lists: an element without keys, or the same element twice."""
+    """A list in the object has an element without its keys, or a duplicate element."""
 
 
 class _Absent:
-    """Stands for a value that is not there, since null is a value."""
+    """A sentinel for a missing value, which differs from null."""
 
 
 _ABSENT: Final = _Absent()
@@ -34,7 +34,7 @@ Children: TypeAlias = list[tuple[str, JsonValue, MergeSchema]]
 
 @dataclass
 class Comparison:
-    """What became of each field from one object to the next; no path is in two of the sets."""
+    """The differences between two objects, as disjoint sets of paths."""
 
     removed: set[FieldPath] = field(default_factory=set)
     modified: set[FieldPath] = field(default_factory=set)
@@ -54,7 +54,7 @@ def _is_leaf(value: JsonValue, schema: MergeSchema) -> bool:
 
 
 def _children(value: JsonValue, schema: MergeSchema) -> Children:
-    """The parts of a value that is no leaf: element, value, schema."""
+    """Return the path element, value and schema of each child of a list or map."""
     if isinstance(value, dict):
         return [(field_element(name), item, schema.field(name)) for name, item in value.items()]
     if isinstance(value, list):
@@ -118,7 +118,7 @@ def check(value: JsonValue, schema: MergeSchema, path: str = "") -> Iterator[str
 
 
 def fields_of(value: JsonValue, schema: MergeSchema) -> FieldSet:
-    """All fields that an object which is applied claims."""
+    """Return the fields that applying this object would own."""
     found: set[FieldPath] = set()
 
     def walk(value: JsonValue, schema: MergeSchema, path: FieldPath) -> None:
@@ -155,7 +155,7 @@ def with_named(fields: FieldSet, schema: MergeSchema) -> FieldSet:
 
 
 def compare(before: JsonValue, after: JsonValue, schema: MergeSchema) -> Comparison:
-    """What a write changed."""
+    """Return the fields that differ between two objects."""
     found = Comparison()
     _compare(before, after, schema, (), found)
     for each in (found.added, found.modified, found.removed):
@@ -186,7 +186,7 @@ def _compare(before: JsonValue, after: JsonValue, schema: MergeSchema, path: Fie
 
 
 def _structure(value: JsonValue, schema: MergeSchema) -> type | None:
-    """dict or list for what has parts, None for leaves and what is not there."""
+    """Return dict or list for a container, and None for a leaf or a missing value."""
     return None if _is_leaf(value, schema) else type(value)
 
 
@@ -217,7 +217,7 @@ def _compare_children(
 
 
 def _grouped(value: JsonValue, schema: MergeSchema) -> dict[str, list[JsonValue]]:
-    """By element; a stored list can hold the same element twice, and then both are owned as one."""
+    """Group the children by path element. Duplicates in a stored list are owned as one."""
     groups: dict[str, list[JsonValue]] = {}
     for element, item, _ in _children(value, schema):
         groups.setdefault(element, []).append(item)
@@ -242,7 +242,7 @@ def merge(live: JsonValue, applied: JsonValue, schema: MergeSchema) -> JsonValue
 
 
 def _merge_lists(live: list[JsonValue], applied: list[JsonValue], schema: MergeSchema) -> list[JsonValue]:
-    """Walks both lists: what only the live one has stays before the next element that both have."""
+    """Merge two lists. An element that is only in the live list stays before the next shared element."""
     held = [(element, item) for element, item, _ in _children(live, schema)]
     wanted = [(element, item) for element, item, _ in _children(applied, schema)]
     by_element = dict(held)
@@ -280,7 +280,7 @@ def _merge_lists(live: list[JsonValue], applied: list[JsonValue], schema: MergeS
 
 
 def remove(value: JsonValue, fields: FieldSet, schema: MergeSchema) -> JsonValue:
-    """The object without these fields; null is left of what is empty afterwards, as on a real server."""
+    """Return the object without these fields. As on a real server, an emptied container becomes null."""
     return _remove(value, _tree(fields), schema) or {}
 
 
@@ -301,7 +301,7 @@ def _remove(value: JsonValue, fields: _Tree, schema: MergeSchema) -> JsonValue:
     if not isinstance(value, dict | list):
         return value
     if not value or _is_leaf(value, schema):
-        return None  # only asked where something below is to go
+        return None  # only reached if a field below is removed
     kept: list[tuple[str, JsonValue]] = []
     for element, item, below in _children(value, schema):
         node = fields.get(element)

@@ -14,13 +14,13 @@ JsonObject: TypeAlias = dict[str, Any]
 
 
 def copied(value: JsonValue) -> JsonValue:
-    """A deep copy. Through text and back is the fastest way there is; what has no text is copied by hand."""
+    """Return a deep copy. A JSON round trip is fastest; values that cannot be encoded are copied recursively."""
     kind = type(value)
     if kind is not dict and kind is not list:
         return value
     try:
         return _decode(_encode(value))
-    except (ValueError, TypeError, OverflowError, msgspec.MsgspecError):  # numbers beyond 64 bits, half characters
+    except (ValueError, TypeError, OverflowError, msgspec.MsgspecError):  # numbers beyond 64 bits, lone surrogates
         return _copied_by_hand(value)
 
 
@@ -74,7 +74,7 @@ def go_float(value: float) -> str:
 
 
 def go_quoted(text: str) -> str:
-    """The text in quotes as Go's `%q` does it, as far as JSON's quoting goes the same way."""
+    """Quote a string like Go's `%q`, approximated by JSON quoting."""
     return json.dumps(text, ensure_ascii=False)
 
 
@@ -97,7 +97,7 @@ def go_type(value: JsonValue) -> str:
 
 
 def json_kind(value: JsonValue) -> str:
-    """What Go's JSON decoder calls it in `cannot unmarshal KIND into Go value`."""
+    """Return the KIND for this value in Go's error `cannot unmarshal KIND into Go value`."""
     match value:
         case None:
             return "null"
