@@ -28,17 +28,17 @@ AT_ONCE: Final = 16
 TRIES: Final = 6
 _AGAIN: Final = wait_random_exponential(multiplier=0.05, max=1.0)
 SHOWN: Final = 20
-"""At most this many objects are shown before a question."""
+"""The maximum number of objects that are listed before a confirmation prompt."""
 
 Patch = Sequence[Operation]
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change to one object. `patch` computes the operations from the object's JSON; none means nothing to do.
+    """A change to one object. `patch` computes the operations from the object's JSON, and may return none.
 
-    `done` is the verb that reports success (`reset`), `effects` describe the consequences, and `left` says what the
-    user still has to do.
+    `done` is the verb that reports success (`reset`), `effects` describe the consequences, and `left` describes any
+    step that the user must still take.
     """
 
     resource: Resource
@@ -52,21 +52,19 @@ class Change:
 
     @property
     def shown_name(self) -> str:
-        """As kubectl names it."""
+        """The object's name in kubectl's format, such as `node/gpu-0`."""
         kind = self.resource.kind.lower()
         return f"{kind}.{self.resource.group}/{self.name}" if self.resource.group else f"{kind}/{self.name}"
 
 
 def of_node(node: Node, change: Callable[[Node], NodePatch | None], done: str, *effects: str) -> Change:
-    """Return a change to our own keys on a node. `change` returns None if the node needs none."""
+    """Return a change to NodeWright's keys on a node. `change` returns None if the node needs none."""
     decoder = msgspec.json.Decoder(Node)
 
     def patch(raw: bytes) -> Patch:
         live = decoder.decode(raw)
         if live.metadata.uid != node.metadata.uid:
-            raise CommandFailed(
-                f'node "{node.name}" is another one than a moment ago: look again before you repeat this'
-            )
+            raise CommandFailed(f'node "{node.name}" was replaced while the command ran; check it before you retry')
         wanted = change(live)
         if wanted is None:
             return []
@@ -125,10 +123,10 @@ async def _write(session: Session, planned: Sequence[tuple[Change, Patch]]) -> i
             try:
                 await _until_written(session, change, patch)
             except Absent:
-                return f"{change.shown_name} is gone; nothing was written there"
+                return f"{change.shown_name} is gone; nothing was written to it"
             except (ApiError, TransportError) as error:
                 if isinstance(error, TransportError) and error.sent is not False:
-                    return f"{change.shown_name}: no answer says whether it was written: {error}; look before you repeat it"
+                    return f"{change.shown_name}: the write may have been applied: {error}; check before you retry"
                 return f"{change.shown_name}: {explained(error)}"
             except CommandFailed as error:
                 return f"{change.shown_name}: {error}"
@@ -163,7 +161,7 @@ async def _until_written(session: Session, change: Change, patch: Patch) -> None
                     again = change.patch(raw)
                     # A failed test and an invalid patch get the same response. Only a failed test changes the patch.
                     if again == patch and attempt.retry_state.attempt_number > 2:
-                        raise CommandFailed(f"the API server refuses the change: {refusal.message}")
+                        raise CommandFailed(f"the API server rejected the change: {refusal.message}")
                     patch = again
                 if not patch:
                     return
@@ -173,10 +171,10 @@ async def _until_written(session: Session, change: Change, patch: Patch) -> None
                     refusal = error
                     raise
     except RetryError as error:
-        raise CommandFailed("it keeps changing under our hands; nothing was written, try again") from error
+        raise CommandFailed("the object keeps being modified, so nothing was written; try again") from error
 
 
-# --- what users see ----------------------------------------------------------------------------------------------------
+# --- output ----------------------------------------------------------------------------------------------------------
 
 
 def ask(question: str) -> None:
@@ -191,7 +189,7 @@ def ask(question: str) -> None:
     answer = sys.stdin.readline() if sys.stdin is not None else ""
     if not answer:
         sys.stderr.write("\n")
-        raise CommandFailed("nobody answered; nothing was written. Say -y to go ahead without a question")
+        raise CommandFailed("no confirmation was given, so nothing was written; use -y to skip the prompt")
     if answer.strip().lower() not in ("y", "yes"):
         raise CommandFailed("cancelled; nothing was written")
 

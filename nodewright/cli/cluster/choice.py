@@ -1,4 +1,4 @@
-"""Finds the NodeWright that a command is about when `--nodewright` is left out (CLI-17)."""
+"""Finds the NodeWright that a command applies to when `--nodewright` is omitted (CLI-17)."""
 
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -19,7 +19,7 @@ def run_on_nodewright(
     package: str | None = None,
     nodes: Sequence[str] = (),
 ) -> None:
-    """Run a command on the named NodeWright, or on the only one that fits the package and the nodes."""
+    """Run a command on the named NodeWright, or on the only one that matches the package and the nodes."""
 
     async def resolved(session: Session) -> int | None:
         return await action(session, await _only_match(session, package, nodes) if name is None else name)
@@ -30,7 +30,7 @@ def run_on_nodewright(
 async def _only_match(session: Session, package: str | None, wanted: Sequence[str]) -> str:
     crs = [known(cr) for cr in await session.nodewrights()]
     if not crs:
-        raise CommandFailed('the cluster has no NodeWright; "nodewright init" prints one to start from')
+        raise CommandFailed('the cluster has no NodeWright; run "nodewright init" to print an example')
     condition = ""
     nodes = await session.nodes() if wanted or package is not None else []
     if wanted:
@@ -45,7 +45,7 @@ async def _only_match(session: Session, package: str | None, wanted: Sequence[st
         ]
         condition = f' with package "{package}"{condition}'
     if not crs:
-        raise CommandFailed(f'there is no NodeWright{condition}; "kubectl get nodewrights" lists them all')
+        raise CommandFailed(f'there is no NodeWright{condition}; list them with "kubectl get nodewrights"')
     if len(crs) > 1:
         names = shortened([cr.name for cr in crs], _NAMES_SHOWN)
         raise WrongUsage(f"there are {len(crs)} NodeWrights{condition} ({names}); choose one with --nodewright")

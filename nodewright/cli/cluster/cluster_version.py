@@ -15,7 +15,7 @@ UNKNOWN: Final = "unknown"
 
 
 async def of_cluster(session: Session) -> Mapping[str, str]:
-    """What `version` shows beside its own."""
+    """Return the operator's version and namespace, and the Kubernetes version."""
     namespace = await session.namespace()
     answer = await session.client.request("GET", "/version", timeout=TIMEOUT)
     return {
@@ -50,9 +50,7 @@ async def _deployed(session: Session, namespace: str) -> str:
     except (Forbidden, Absent):
         return ""
     if not found and session.flags.namespace:
-        session.printer.note(
-            f"there is no Deployment of the operator in namespace {namespace}; without -n it is searched for"
-        )
+        session.printer.note(f"no operator Deployment found in namespace {namespace}; omit -n to search for it")
     for raw in found:
         body: dict[str, Any] = msgspec.json.decode(raw)
         label = body["metadata"].get("labels", {}).get("app.kubernetes.io/version")

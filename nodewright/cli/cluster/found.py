@@ -34,12 +34,12 @@ class Known:
         return self.object.metadata.name
 
     def selects(self, node: Node) -> bool:
-        """Whether it is for that node (ROL-1)."""
+        """Whether the NodeWright's selector matches the node (ROL-1)."""
         return self.spec.node_selector_matcher(node.metadata.labels)
 
 
 def known(cr: NodeWrightObject) -> Known:
-    """The NodeWright with its spec parsed."""
+    """Return the NodeWright with its spec parsed."""
     spec, _ = parse_leniently(NodeWrightSpec, msgspec.json.decode(cr.spec), path="spec")
     return Known(cr, spec)
 
@@ -54,15 +54,15 @@ def editable(cr: NodeWrightObject) -> Known:
     name = cr.metadata.name
     if is_mirror(cr.metadata) and not is_adopted(cr.metadata) and cr.metadata.deletion_timestamp is None:
         raise CommandFailed(
-            f'the nodes of NodeWright "{name}" are not taken over from the old operator yet, so their node state cannot be changed; '
-            f'"kubectl nodewright explain {name}" says what that waits for'
+            f'the nodes of NodeWright "{name}" have not been taken over from the old operator yet, '
+            f'so their node state cannot be changed; run "kubectl nodewright explain {name}" to see why'
         )
     return known(cr)
 
 
 @dataclass(frozen=True, slots=True)
 class OnNode:
-    """A node as one NodeWright sees it."""
+    """A node's state under one NodeWright."""
 
     node: Node
     cr: str
@@ -70,7 +70,7 @@ class OnNode:
 
     @property
     def state(self) -> NodeState | Malformed:
-        """Its entries, or why they cannot be read."""
+        """The parsed node state, or the reason why it cannot be parsed."""
         return node_state.parse(self.node.metadata.annotations.get(keys.node_state_key(self.cr)))
 
     @property
@@ -80,7 +80,7 @@ class OnNode:
 
     @property
     def entries(self) -> list[Entry]:
-        """The entries that can be read, by key."""
+        """The entries sorted by key. The list is empty if the node state is malformed."""
         state = self.state
         return [] if isinstance(state, Malformed) else [state[key] for key in sorted(state)]
 
@@ -93,7 +93,7 @@ class OnNode:
         return f"{done}/{len(packages)}"
 
     def _is_done(self, name: str, package: Package) -> bool:
-        """Complete, or uninstalled as was asked (LIF-9)."""
+        """Whether the package is complete, or is uninstalled as requested (LIF-9)."""
         present = [entry for entry in self.entries if entry.name == name and entry.state is not State.UNKNOWN]
         if package.uninstall.enabled and package.uninstall.apply:
             return not present
@@ -104,12 +104,12 @@ class OnNode:
 
     @property
     def restarts(self) -> int:
-        """The restarts of all its entries together."""
+        """The total number of restarts over all entries."""
         return sum(entry.restarts for entry in self.entries)
 
 
 def cordoned_by(node: Node) -> list[str]:
-    """The NodeWrights whose own cordon is on the node (INT-3)."""
+    """Return the names of the NodeWrights that have cordoned the node (INT-3)."""
     return sorted(
         key.removeprefix(keys.CORDON_PREFIX) for key in node.metadata.annotations if key.startswith(keys.CORDON_PREFIX)
     )
@@ -121,7 +121,7 @@ def is_ignored(node: Node) -> bool:
 
 
 def touched_by(node: Node) -> set[str]:
-    """The NodeWrights whose keys the node carries."""
+    """Return the names of the NodeWrights that have annotations on the node."""
     found: set[str] = set()
     for key in node.metadata.annotations:
         for prefix in PER_CR:
@@ -141,9 +141,9 @@ def chosen(nodes: Sequence[Node], wanted: Iterable[str]) -> list[Node]:
     """
     by_name = {node.name: node for node in nodes}
     found: set[str] = set()
-    wanted = [each.removeprefix("node/") for each in wanted]  # as -o name has it
+    wanted = [each.removeprefix("node/") for each in wanted]  # accept the output of -o name
     if any(not each.strip(",") for each in wanted):
-        raise WrongUsage('"" is the name of no node')
+        raise WrongUsage('"" is not a valid node name')
     for word in [part for each in wanted for part in ([each] if _is_pattern(each) else each.split(",")) if part]:
         if word in by_name:
             found.add(word)
@@ -156,7 +156,8 @@ def chosen(nodes: Sequence[Node], wanted: Iterable[str]) -> list[Node]:
         matches = [name for name in by_name if (pattern.search if is_anchored else pattern.fullmatch)(name)]
         if not matches:
             raise CommandFailed(
-                f'no node is named "{word}", and no name matches it as a whole as a regular expression; "kubectl get nodes" lists them'
+                f'no node is named "{word}" or fully matches it as a regular expression; '
+                'list the nodes with "kubectl get nodes"'
             )
         found.update(matches)
     return [node for node in nodes if node.name in found]

@@ -1,4 +1,4 @@
-"""The replies of hooks, read back from the condition `Waiting`: the plugin calls no hook (HOK-7, HOK-8)."""
+"""Reads hook responses from the `Waiting` condition, because the plugin never calls a hook (HOK-7, HOK-8)."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -19,7 +19,7 @@ _VERDICTS: Final = {Code.HOOK_DENIED.value: Verdict.DENIED, Code.HOOK_UNAVAILABL
 
 
 class PublishedReplies(Mapping[HookCall, HookReply]):
-    """The refusals that the operator has published. Nothing is known of other calls."""
+    """The denied and failed hook calls that the operator has published. The results of other calls are unknown."""
 
     def __init__(self, cr: CR, now: float) -> None:
         self._of_nodes: dict[HookCall, HookReply] = {}

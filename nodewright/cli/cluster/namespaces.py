@@ -1,7 +1,7 @@
-"""Finds the operator's namespace: `nodewright`, then `skyhook`, then any other, else `nodewright` (CLI-2).
+"""Finds the operator's namespace by trying `nodewright`, then `skyhook`, then all others (CLI-2).
 
-The evidence is the operator's Lease, its Deployment, or one of its Jobs. Failing that, an existing namespace with one
-of those names is used, since an operator may have no Lease and no Job yet.
+It looks for the operator's Lease, its Deployment, or one of its Jobs. An operator may have no Lease and no Job yet, so
+the fallback is an existing namespace with one of those two names. The default is `nodewright`.
 """
 
 from typing import Final
@@ -31,7 +31,7 @@ class _Named(msgspec.Struct, frozen=True):
 
 
 async def find(session: Reader) -> str:
-    """The operator's namespace."""
+    """Return the operator's namespace."""
     for candidate in (USUAL, FORMER):
         if await _proven(session, candidate):
             return _told(session, candidate)
@@ -46,7 +46,7 @@ async def find(session: Reader) -> str:
 
 def _told(session: Reader, namespace: str) -> str:
     if namespace == FORMER:
-        session.printer.note(f"the operator's namespace is {FORMER}; -n {FORMER} spares the search")
+        session.printer.note(f"the operator's namespace is {FORMER}; use -n {FORMER} to skip the search")
     return namespace
 
 
@@ -63,7 +63,7 @@ async def _proven(session: Reader, namespace: str) -> bool:
 
 
 async def _anywhere(session: Reader) -> str | None:
-    """A search of the whole cluster, as far as it is permitted."""
+    """Search all namespaces for the operator, as far as the user's permissions allow."""
     for resource, selector, field in (
         (DEPLOYMENT, OPERATORS, None),
         (resources.LEASE, None, f"metadata.name={LEASE_NAMES[0]}"),
@@ -72,7 +72,7 @@ async def _anywhere(session: Reader) -> str | None:
         found = sorted(await _some(session, resource, selector, None, field=field))
         if len(found) > 1:
             session.printer.note(
-                f"an operator may be in any of {', '.join(found)}; {found[0]} is taken, -n says otherwise"
+                f"the operator may be in any of the namespaces {', '.join(found)}; using {found[0]} (override with -n)"
             )
         if found:
             return found[0]

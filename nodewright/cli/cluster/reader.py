@@ -1,4 +1,4 @@
-"""The part of a session that the search for the operator's namespace needs."""
+"""The subset of `Session` that is needed to find the operator's namespace."""
 
 from typing import Final, Protocol, TypeVar
 
@@ -8,7 +8,7 @@ from nodewright.cli.output.printer import Printer
 T = TypeVar("T")
 
 TIMEOUT: Final = 30.0
-"""Seconds that one request may take."""
+"""The timeout of one request, in seconds."""
 
 
 class Reader(Protocol):
@@ -20,7 +20,7 @@ class Reader(Protocol):
 
     @property
     def printer(self) -> Printer:
-        """Where notes go."""
+        """The printer for notes."""
 
     async def list(
         self,
@@ -31,4 +31,4 @@ class Reader(Protocol):
         label_selector: str | None = None,
         field_selector: str | None = None,
     ) -> list[T]:
-        """Return a whole collection."""
+        """List all matching objects."""

@@ -82,14 +82,14 @@ class Session:
     # --- reading -------------------------------------------------------------------------------------------------
 
     async def nodewright(self, name: str) -> NodeWrightObject:
-        """The NodeWright of that name.
+        """Return the named NodeWright.
 
         Raises:
-            CommandFailed: there is none.
+            CommandFailed: it does not exist.
         """
         found = await self.nodewright_or_none(name)
         if found is None:
-            raise CommandFailed(f'NodeWright "{name}" not found; "kubectl get nodewrights" lists those there are')
+            raise CommandFailed(f'NodeWright "{name}" not found; list them with "kubectl get nodewrights"')
         return found
 
     async def nodewright_or_none(self, name: str) -> NodeWrightObject | None:
@@ -102,7 +102,7 @@ class Session:
             return None
 
     async def nodewrights(self) -> list[NodeWrightObject]:
-        """All of them, by name."""
+        """Return all NodeWrights, sorted by name."""
         return sorted(await self.list(resources.NODEWRIGHT, NodeWrightObject), key=lambda each: each.metadata.name)
 
     async def nodes(self, *, label_selector: str | None = None) -> list[Node]:
@@ -120,10 +120,10 @@ class Session:
         return sorted(found, key=lambda each: each.metadata.name)
 
     async def node(self, name: str) -> Node:
-        """The node, read live.
+        """Read the node from the API server.
 
         Raises:
-            Absent: there is none.
+            Absent: it does not exist.
         """
         return _node.decode(await self.client.get(resources.NODE, name, timeout=TIMEOUT))
 
@@ -136,7 +136,7 @@ class Session:
         label_selector: str | None = None,
         field_selector: str | None = None,
     ) -> list[T]:
-        """A whole collection, page by page; an object that cannot be read is left out with a note (LIF-4b)."""
+        """List all matching objects, page by page. An object that cannot be decoded is skipped with a note (LIF-4b)."""
         decoder = msgspec.json.Decoder(type_)
         result: list[T] = []
         continue_: str | None = None
@@ -163,7 +163,7 @@ class Session:
                 try:
                     result.append(decoder.decode(item))
                 except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
-                    self.printer.note(f"one of {resource} cannot be read and is left out: {error}")
+                    self.printer.note(f"skipping an item of {resource} that cannot be read: {error}")
             continue_ = page.metadata.continue_
             if not continue_:
                 return result
@@ -228,14 +228,16 @@ async def _within(flags: Flags, printer: Printer, action: Action, timeout: float
             async with connected(flags, printer) as session:
                 return await action(session)
     except TimeoutError:
-        raise CommandFailed(f"the cluster did not answer within {timeout:g} s; --timeout gives it longer") from None
+        raise CommandFailed(
+            f"the cluster did not respond within {timeout:g} s; raise --timeout to wait longer"
+        ) from None
     except (ApiError, TransportError, ConfigError) as error:
         raise CommandFailed(explained(error)) from error
 
 
 @contextlib.asynccontextmanager
 async def connected(flags: Flags, printer: Printer) -> Any:
-    """A session on a cluster that serves the kinds of this program."""
+    """Open a session, after checking that the cluster serves the NodeWright API."""
     config = await find_cluster(flags.kubeconfig, flags.context, flags.connection, prompts=flags.prompts)
     observer = _Tells(printer) if flags.verbose else None
     agent = f"kubectl-nodewright/{nodewright.__version__}"
@@ -255,13 +257,14 @@ async def connected(flags: Flags, printer: Printer) -> Any:
 
 
 async def check_served(session: Session, server: str) -> None:
-    """Fail unless the cluster serves our API group. One with only the legacy group is rejected too (CLI-2)."""
+    """Fail unless the cluster serves the NodeWright API group. The legacy group alone is not enough (CLI-2)."""
     if await serves(session, keys.GROUP):
         return
     if await serves(session, LEGACY_GROUP):
         raise CommandFailed(
-            f"the cluster at {server} serves only {LEGACY_GROUP}, not {keys.GROUP}: to move on, begin as docs/migration.md says "
-            "(kubectl apply --server-side -k crds, then kubectl nodewright migrate check); else use the older plugin, kubectl skyhook"
+            f"the cluster at {server} serves only {LEGACY_GROUP}, not {keys.GROUP}: to migrate, follow "
+            "docs/migration.md (kubectl apply --server-side -k crds, then kubectl nodewright migrate check); "
+            "otherwise use the older plugin, kubectl skyhook"
         )
     raise CommandFailed(
         f"the cluster at {server} does not serve {keys.GROUP}: install NodeWright first "
@@ -285,21 +288,27 @@ def explained(error: ApiError | TransportError | ConfigError) -> str:
     """Describe an error and what to do about it."""
     match error:
         case Unauthorized():
-            return f"the cluster does not know you: {error.message or error.reason}; log in again, or choose another --context"
+            return f"authentication failed: {error.message or error.reason}; log in again, or choose another --context"
         case Forbidden():
-            return f"you may not do that: {error.message}; ask for the ClusterRole nodewright-admin (nodewright-view to look only)"
+            return (
+                f"permission denied: {error.message}; "
+                "ask for the ClusterRole nodewright-admin (or nodewright-view for read-only access)"
+            )
         case InternalError() if "failed calling webhook" in error.message:
-            return f"{error.message}; NodeWright's webhooks are answered by its operator: look whether that runs"
+            return f"{error.message}; check that the NodeWright operator is running, because it serves the webhooks"
         case Gone() | TooManyRequests() | ServerTimeout() | InternalError():
-            return f"the API server cannot answer now: {_told_by(error)}; `kubectl get --raw '/readyz?verbose'` says what it lacks"
+            return (
+                f"the API server cannot handle the request now: {_told_by(error)}; "
+                "check its health with `kubectl get --raw '/readyz?verbose'`"
+            )
         case ApiError() if not error.reason:
-            return f"this may be no API server: {_told_by(error)}; look at --kubeconfig, --context and proxies"
+            return f"this may not be an API server: {_told_by(error)}; check --kubeconfig, --context and proxies"
         case ApiError():
             return error.message or str(error)
         case TransportError():
-            return f"cannot reach the cluster: {error}; look at --kubeconfig, --context and whether the API server runs"
+            return f"cannot reach the cluster: {error}; check --kubeconfig, --context and that the API server is up"
         case _:
-            return f"no way to a cluster: {error}; name one with --kubeconfig and --context"
+            return f"no usable cluster configuration: {error}; choose one with --kubeconfig and --context"
 
 
 def _told_by(error: ApiError) -> str:

@@ -1,7 +1,7 @@
 """Builds the operator's view of the cluster from lists, with the same stores, snapshots and engine (CLI-10).
 
-It neither watches nor writes. Rejected evictions are read from their annotation (INT-8). Other state that only a
-running operator has is missing: rejected writes, and the count of failures that were not a package's fault.
+It neither watches nor writes. Rejected evictions are read from their annotation (INT-8). The view lacks the state that
+only a running operator has: rejected writes, and the count of failures that a package did not cause.
 """
 
 import asyncio
@@ -40,18 +40,18 @@ from nodewright.operator.caches.snapshots import Catalog, Snapshots
 from nodewright.operator.settings import Settings, SettingsError
 
 MOST_DRAINING = 200
-"""The pods of at most this many nodes are listed one by one; with more of them all pods of the cluster are cheaper."""
+"""Pods are listed per node for up to this many nodes. Above that, listing all pods of the cluster is cheaper."""
 
 
 @dataclass(slots=True)
 class Pods:
-    """Workload pods: of nodes with a cordon of ours, and protected ones by selector."""
+    """Workload pods: those on the nodes that the NodeWright drains, and protected pods by selector."""
 
     by_node: dict[str, tuple[WorkloadPod, ...]] = field(default_factory=dict)
     by_query: dict[str, Mapping[str, tuple[WorkloadPod, ...]]] = field(default_factory=dict)
 
     def of_node(self, node: str) -> tuple[WorkloadPod, ...] | None:
-        """All pods of a node that is drained."""
+        """Return all pods of a node that is being drained, or None if they were not listed."""
         return self.by_node.get(node)
 
     def protected(self, query: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
@@ -69,12 +69,12 @@ class Sight:
     engine: Engine
     now: float
     has_stage_timeout: bool = True
-    """Whether `JOB_STAGE_TIMEOUT` bounds stages; admission warns where nothing does (ADM-20)."""
+    """Whether `JOB_STAGE_TIMEOUT` is in effect. Admission warns about stages that have no timeout (ADM-20)."""
     hooks_allow: bool = False
-    """Assume that every hook allows, instead of using the replies that the operator has published (HOK-8)."""
+    """Assume that every hook allows the rollout, and ignore the responses that the operator has published (HOK-8)."""
 
     def cr(self, name: str) -> CR | None:
-        """The NodeWright of that name, parsed as the operator does."""
+        """Return the named NodeWright, parsed as the operator parses it."""
         return self.catalog.cr(name)
 
     def snapshot(self, cr: CR) -> Snapshot:
@@ -84,7 +84,7 @@ class Sight:
         return snapshot if self.hooks_allow else replace(snapshot, hooks=PublishedReplies(cr, self.now))
 
     def plan(self, cr: CR) -> Plan:
-        """What the operator would do now; a NodeWright it has not seen yet is planned as if it had."""
+        """Return what the operator would do now. A new NodeWright is planned as if it already had its finalizer."""
         if keys.FINALIZER not in cr.meta.finalizers and cr.meta.deletion_timestamp is None:
             meta = msgspec.structs.replace(cr.meta, finalizers=(*cr.meta.finalizers, keys.FINALIZER))
             cr = CR(meta=meta, spec=cr.spec, faults=cr.faults, published=cr.published)
@@ -92,13 +92,13 @@ class Sight:
 
 
 def published_conditions(cr: CR) -> Iterable[Mapping[str, Any]]:
-    """The conditions in the status of the NodeWright, whatever is there."""
+    """Return the conditions in the NodeWright's status, skipping malformed ones."""
     found = cr.published.get("conditions") if cr.published else None
     return [each for each in found if isinstance(each, Mapping)] if isinstance(found, list | tuple) else []
 
 
 def seconds_of(text: object) -> float | None:
-    """A time of the API, in seconds since the epoch."""
+    """Convert an API timestamp to seconds since the epoch. Return None if it is missing or invalid."""
     try:
         return datetime.fromisoformat(str(text)).timestamp() if text else None
     except ValueError:
@@ -152,7 +152,9 @@ async def look(session: Session, name: str, proposed: NodeWrightSpec | None = No
         except Absent:
             pass  # the CRD is optional (BUD-14)
         except Forbidden as error:
-            session.printer.note(f"MaintenancePolicies are left out, so budgets and windows are too: {error.message}")
+            session.printer.note(
+                f"cannot list MaintenancePolicies, so their budgets and windows are ignored: {error.message}"
+            )
 
     settings = await _settings(session, namespace)
     await asyncio.gather(
@@ -192,12 +194,12 @@ async def listed(
     except (Forbidden, Absent) as error:
         if optional and isinstance(error, Absent):
             return []
-        session.printer.note(f"{resource} are not seen: {error.message}; the answer lacks their part")
+        session.printer.note(f"cannot list {resource}: {error.message}; the output may be incomplete")
         return []
 
 
 async def _workload(session: Session, cr: CR | None, stores: Stores, proposed: NodeWrightSpec | None) -> Pods:
-    """The pods that a drain of the NodeWright asks about (INT-4, INT-5)."""
+    """List the pods that matter to the NodeWright's drains (INT-4, INT-5)."""
     pods = Pods()
     deferring = [spec for spec in (cr and cr.spec, proposed) if spec and defers(spec)]
     queries = {protected_selector(cr) if cr else "", *(spec.pod_non_interrupt_labels.query() for spec in deferring)}
@@ -223,7 +225,7 @@ def _is_drained_by(cr: str, node: Node) -> bool:
 
 
 async def _reboots(session: Session, cr: CR | None, stores: Stores, pods: Pods) -> ListedReboots:
-    """The budgets that a reboot by the NodeWright has to honor, and the reboots in progress (SAF-12)."""
+    """Read the PodDisruptionBudgets that the NodeWright's reboots must honor, and the reboots in progress (SAF-12)."""
     if cr is None or cr.spec is None:
         return ListedReboots()
     staying = staying_pods(chain(*pods.by_node.values()), cr.spec.drain_config, stores.namespace)

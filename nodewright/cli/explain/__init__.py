@@ -1,1 +1,1 @@
-"""`explain`: what holds each node, since when, and what unblocks it."""
+"""`explain`: why each node is waiting, since when, and what unblocks it."""

@@ -1,7 +1,7 @@
-"""Determines whether an operator is running: by its Lease, or else by whether due work gets done (CLI-10).
+"""Determines whether an operator is running, from its Lease or from whether pending writes are made (CLI-10).
 
-The Lease alone is not enough. An operator that never started or runs without `LEADER_ELECT` has none, and a Lease may
-look expired only because of this machine's clock.
+The Lease alone is not enough. An operator that never started or runs without `LEADER_ELECT` has no Lease. A Lease may
+also look expired only because this machine's clock is wrong.
 """
 
 import asyncio
@@ -18,9 +18,9 @@ from nodewright.cli.cluster.session import TIMEOUT, Session
 from nodewright.operator.caches import api_resources as resources
 
 MOMENT: Final = 2.0
-"""The seconds within which a running operator makes a write that is due."""
+"""A running operator makes a pending write within this many seconds."""
 _LOOKED_AT: Final = 5
-"""How many of the due nodes are sampled."""
+"""How many of the nodes with pending writes are sampled."""
 _CERTAIN: Final = 4
 """A Lease that is not renewed for this many durations is expired, whatever the clock skew."""
 
@@ -36,7 +36,7 @@ class _Lease(msgspec.Struct, frozen=True):
 
 
 async def leaderless(session: Session, cr: str, due: Collection[str], now: float) -> str | None:
-    """Return why no operator is working; None if one is, or if that is unknown. `due` are nodes that need a write."""
+    """Return why no operator seems to be running, or None. `due` lists the nodes with pending writes."""
     namespace = await session.namespace()
     name = namespaces.LEASE_NAMES[0]
     try:
@@ -44,23 +44,23 @@ async def leaderless(session: Session, cr: str, due: Collection[str], now: float
     except Forbidden:
         return None
     except Absent:
-        said = f"there is no Lease {name} in {namespace}, and nobody does what is due: nothing happens until an operator runs"
+        said = f"there is no Lease {name} in {namespace} and pending work is not being done, so no operator is running"
         return said if await _stands_still(session, cr, due) else None
     spec = msgspec.json.decode(raw, type=_Lease).spec
     if not spec.holder_identity:
-        return f"no operator holds the Lease {name} in {namespace}: nothing happens until one runs"
+        return f"no operator holds the Lease {name} in {namespace}, so rollouts cannot continue"
     renewed = datetime.fromisoformat(spec.renew_time).timestamp() if spec.renew_time else 0.0
     silent, length = now - renewed, spec.lease_duration_seconds or 15
     if silent > _CERTAIN * length or (silent > length and await _stands_still(session, cr, due)):
         return (
-            f"the operator {spec.holder_identity} has not renewed its Lease {name} in {namespace} for {round(silent)} s: "
-            "nothing happens until one runs"
+            f"the operator {spec.holder_identity} has not renewed its Lease {name} in {namespace} "
+            f"for {round(silent)} s, so rollouts cannot continue"
         )
     return None
 
 
 async def _stands_still(session: Session, cr: str, due: Collection[str]) -> bool:
-    """Whether work is due, yet neither the status nor our keys on these nodes change within `MOMENT`."""
+    """Whether writes are pending but the status and the nodes' annotations do not change for `MOMENT` seconds."""
     if not due:
         return False
     nodes = sorted(due)[:_LOOKED_AT]
@@ -70,7 +70,7 @@ async def _stands_still(session: Session, cr: str, due: Collection[str]) -> bool
 
 
 async def _written(session: Session, cr: str, nodes: Collection[str]) -> list[object]:
-    """What only an operator writes."""
+    """Read the data that the operator writes: the NodeWright's status and its annotations on these nodes."""
     found = await session.nodewright_or_none(cr)
     result: list[object] = [None if found is None else bytes(found.status)]
     for name in nodes:

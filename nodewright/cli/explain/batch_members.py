@@ -1,4 +1,4 @@
-"""Finds the nodes that a full batch waits for. Whatever holds one of them holds all later nodes (CLI-10)."""
+"""Finds the nodes that a full batch waits for. If one of them is blocked, all later nodes wait too (CLI-10)."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,12 +14,12 @@ from nodewright.words import shortened
 _COMPARTMENT: Final = re.compile(r" in compartment (\S+) ")
 _SHOWN: Final = 5
 Members = Mapping[str, Sequence[str]]
-"""Compartment to the nodes whose outcome its batch still waits for."""
+"""Maps each compartment to the unfinished nodes of its batch."""
 NOBODY: Final[Members] = {}
 
 
 def members_of(cr: str, nodes: Iterable[Node]) -> Members:
-    """The nodes whose outcome a batch still waits for, by compartment."""
+    """Return the unfinished nodes of each compartment's batch."""
     found: dict[str, list[str]] = {}
     for node in nodes:
         picked = pick.parse(node.metadata.annotations.get(keys.pick_key(cr)))
@@ -29,11 +29,11 @@ def members_of(cr: str, nodes: Iterable[Node]) -> Members:
 
 
 def release_by(reason: Reason, members: Members) -> str:
-    """Return what releases the reason. For a full batch, name its nodes."""
+    """Return what unblocks the node. For a full batch, name the batch's unfinished nodes."""
     if reason.code is not Code.BATCH_FULL:
         return reason.release
     where = _COMPARTMENT.search(reason.text)
     names = sorted(members.get(where[1] if where else DEFAULT_COMPARTMENT, ()))
     if not names:
         return reason.release
-    return f"its members reach an outcome: {shortened(names, _SHOWN)}"
+    return f"the nodes in the batch finish: {shortened(names, _SHOWN)}"

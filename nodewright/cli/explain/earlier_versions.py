@@ -1,4 +1,4 @@
-"""What the nodes that a halted rollout has not touched still run, so that people can go back (HLT-10)."""
+"""Lists the package versions on the nodes that a halted rollout has not changed, to help a rollback (HLT-10)."""
 
 from collections import Counter
 from typing import Final
@@ -17,7 +17,7 @@ _SHOWN: Final = 3
 
 
 def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
-    """Return the line for `explain`, by its title; nothing unless a halt holds nodes."""
+    """Return the title and text of the line for `explain`. The result is empty unless a halt is blocking nodes."""
     if plan.health is None or not plan.health.halted:
         return {}
     waiting = (each for each in plan.outcomes.values() if each.reason and each.reason.code is Code.TOO_MANY_FAILURES)
@@ -27,7 +27,7 @@ def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
     texts = [
         f"{versions or 'none of the packages'} ({counted(n, 'node')})" for versions, n in found.most_common(_SHOWN)
     ]
-    back = "; to go back, apply the earlier manifest" if any(found) else ""
+    back = "; to roll back, apply the earlier manifest" if any(found) else ""
     return {EARLIER_VERSIONS: f"the untouched nodes still have {'; '.join(texts)}{back}"}
 
 

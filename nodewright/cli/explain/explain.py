@@ -1,4 +1,4 @@
-"""`explain NAME [NODE]`: shows what holds each incomplete node, since when, and what releases it (CLI-10).
+"""`explain NAME [NODE]`: shows why each incomplete node is waiting, since when, and what unblocks it (CLI-10).
 
 The engine plans a reconcile on the current state, and each node's outcome carries its reason. A node without a reason
 is waiting for the operator, whose Lease shows whether it is running.
@@ -38,7 +38,7 @@ DUE: Final = "Due"
 NO_OPERATOR: Final = "NoOperator"
 LEAVING: Final = "Deletion"
 SHOWN: Final = 40
-"""At most this many nodes are shown one by one; more are grouped by their reason, unless `-o wide` asks for all."""
+"""The maximum number of nodes listed individually. Above it, nodes are grouped by reason, except with `-o wide`."""
 _CONFIG_UPDATE_HELD: Final = "ConfigUpdateHeld"
 TOLD: Final = (
     "Stalled",
@@ -53,7 +53,7 @@ TOLD: Final = (
     Code.LEGACY_HOLD.value,
     Code.ADOPTION.value,
 )
-"""What is shown above the nodes: conditions, and held configuration changes (CHG-1)."""
+"""The conditions and pending configuration changes that are shown above the nodes (CHG-1)."""
 
 _NODES = (
     Column("NODE"),
@@ -61,16 +61,16 @@ _NODES = (
     Column("REASON"),
     Column("SINCE"),
     Column("WHY"),
-    Column("RELEASED-BY"),
+    Column("UNBLOCKS-WHEN"),
     Column("COMMAND", wide=True),
     Column("THEN", wide=True),
 )
-_GROUPS = (Column("NODES"), Column("REASON"), Column("WHY"), Column("RELEASED-BY"), Column("FOR-EXAMPLE"))
+_GROUPS = (Column("NODES"), Column("REASON"), Column("WHY"), Column("UNBLOCKS-WHEN"), Column("FOR-EXAMPLE"))
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The whole answer. `complete` and `total` count selected nodes; `conditions` maps a type to its message."""
+    """The result of `explain`. `complete` and `total` count selected nodes. `conditions` maps types to messages."""
 
     name: str
     status: str
@@ -80,7 +80,7 @@ class Explanation:
     held: Sequence[Held]
     note: str | None
     leaving: bool = False
-    """The NodeWright is being deleted, and `held` are the nodes that are not cleaned up yet."""
+    """Whether the NodeWright is being deleted. If so, `held` lists the nodes that are not cleaned up yet."""
 
 
 async def show(session: Session, name: str, node: str | None) -> int:
@@ -89,9 +89,9 @@ async def show(session: Session, name: str, node: str | None) -> int:
     sight = await look(session, name)
     cr = sight.cr(name)
     if cr is None:
-        raise CommandFailed(f'NodeWright "{name}" not found; "kubectl get nodewrights" lists those there are')
+        raise CommandFailed(f'NodeWright "{name}" not found; list them with "kubectl get nodewrights"')
     if node is not None and sight.stores.nodes.get(node) is None:
-        raise CommandFailed(f'node "{node}" not found; "kubectl get nodes" lists them')
+        raise CommandFailed(f'node "{node}" not found; list the nodes with "kubectl get nodes"')
     told = await refusals(session, name, sight.now)
     found = explain(sight, cr, None, told)
     silent = await leaderless(session, name, [each.node for each in found.held if _is_due(each)], sight.now)
@@ -105,7 +105,7 @@ async def show(session: Session, name: str, node: str | None) -> int:
 
 
 def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> Explanation:
-    """Explain each node. `silent` says why no operator is working, if none is; `told` has its rejected writes."""
+    """Explain each node. `silent` is the message if no operator is running. `told` has the rejected writes."""
     plan = sight.plan(cr)
     if cr.meta.deletion_timestamp is not None:
         return _leaving(sight, cr, plan, silent, told)
@@ -126,7 +126,7 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
 
 
 def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -> Explanation:
-    """Explain a deletion: the nodes that are not cleaned up yet, and what holds each uninstall (CHG-12)."""
+    """Explain a deletion: the nodes that are not cleaned up yet, and what blocks each uninstall (CHG-12)."""
     conditions = _conditions(plan)
     why = next((text for text in (conditions.get(CONDITION),) if text), "the NodeWright is being deleted")
     since = seconds_of(cr.meta.deletion_timestamp)
@@ -142,7 +142,7 @@ def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -
                 held.append(_without_operator(sight, node.name, status, silent, since))
                 continue
             work = has_work_left(sight, cr.name, node.name)
-            release = "its work there ends" if work or CONDITION in conditions else _NOW
+            release = "the NodeWright's work on the node finishes" if work or CONDITION in conditions else _NOW
             command = leaving_command(cr.name, node.name, has_work=work)
             held.append(Held(node.name, status, LEAVING, why, release, since, command))
     return Explanation(cr.name, "deleting", 0, len(held), conditions, held, silent, leaving=True)
@@ -150,7 +150,7 @@ def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -
 
 def _without_operator(sight: Sight, node: str, status: str, silent: str, since: float | None) -> Held:
     command = f"kubectl -n {sight.stores.namespace} get pods,leases"
-    return Held(node, status, NO_OPERATOR, silent, "start the operator", since, command)
+    return Held(node, status, NO_OPERATOR, silent, "you start the operator", since, command)
 
 
 def _status(plan: Plan) -> str:
@@ -158,12 +158,12 @@ def _status(plan: Plan) -> str:
 
 
 def held_configurations(plan: Plan) -> list[str]:
-    """The changed configurations that wait, and what for (CHG-1)."""
+    """Return a message for each pending configuration change, with what it waits for (CHG-1)."""
     return [event.note for event in plan.events if event.reason == _CONFIG_UPDATE_HELD]
 
 
 def _conditions(plan: Plan) -> dict[str, str]:
-    """Return the true conditions, plus `ConfigUpdateHeld` for held changes, which status does not show (CHG-1)."""
+    """Return the true conditions, plus `ConfigUpdateHeld` for pending changes, which the status omits (CHG-1)."""
     conditions = (plan.status.build().get("conditions") or ()) if plan.status is not None else ()
     found = {
         condition["type"]: condition.get("message", "") for condition in conditions if condition.get("status") == "True"
@@ -187,14 +187,14 @@ def _held(
         return Held(name, outcome.status.value, DUE, _due(outcome), _NOW, since, command)
     command = command_for(reason, cr=cr.name, node=name, package=package)
     since = since_of(sight, cr, name, reason)
-    release = release_by(reason, members) or _RELEASE.get(reason.code.value, "it ends by itself")
+    release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends; no action is needed")
     then = then_for(reason, cr=cr.name, node=name, package=package, namespace=sight.stores.namespace)
     return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then)
 
 
 _AT_ONCE: Final = frozenset({DUE, Code.EVALUATION.value, Code.CORDON.value})
 """The reasons that a running operator clears immediately."""
-_NOW: Final = "the operator does it now"
+_NOW: Final = "the operator reconciles the node; no action is needed"
 
 
 def _is_due(held: Held) -> bool:
@@ -202,11 +202,11 @@ def _is_due(held: Held) -> bool:
 
 
 _BY_THE_OPERATOR: Final = frozenset({Code.CORDON, Code.CONFIG_HELD, Code.ADOPTION, Code.DEPENDENCY})
-"""The reasons that the operator's next writes clear. A dependency that waits for more has another reason first."""
+"""The reasons that the operator's next writes clear. A dependency that is itself blocked has a different reason."""
 
 
 def _is_operators_turn(outcome: NodeOutcome) -> bool:
-    """Whether the node waits only for the operator, so that its liveness and rejected writes matter."""
+    """Whether the node is waiting only for the operator. A stopped operator or a rejected write then blocks it."""
     reason = outcome.reason
     return reason is None or reason.code in _BY_THE_OPERATOR or reason.release == NEXT_PASS
 
@@ -219,9 +219,9 @@ def _lasting(outcome: NodeOutcome) -> Reason | None:
 
 _RELEASE: Final[Mapping[str, str]] = {
     "Running": "the stage ends",
-    "StageFailed": "package rerun or reset, once the cause is mended",
-    "RolloutStopped": "deployment-policy reset, once the cause is mended",
-    "BatchFull": "a node of the batch completes",
+    "StageFailed": 'you fix the cause and run "package rerun" or "reset"',
+    "RolloutStopped": 'you fix the cause and run "deployment-policy reset"',
+    "BatchFull": "a node in the batch completes",
 }
 
 
@@ -237,12 +237,12 @@ def _package(outcome: NodeOutcome) -> str:
 def _due(outcome: NodeOutcome) -> str:
     starts = ", ".join(f"{create.stage} of {create.package}" for create in outcome.plan.creates)
     if starts:
-        return f"{starts} starts now"
-    return "something is to be written there now" if not outcome.plan.empty else "nothing holds it any more"
+        return f"starting {starts}"
+    return "an update to the node is pending" if not outcome.plan.empty else "nothing is blocking the node"
 
 
 def age(seconds: float) -> str:
-    """A length of time as kubectl writes it."""
+    """Format a duration like kubectl's AGE column."""
     whole = max(0, round(seconds))
     if whole < 120:
         return f"{whole}s"
@@ -251,7 +251,7 @@ def age(seconds: float) -> str:
     return f"{whole // 3600}h" if whole < 48 * 3600 else f"{whole // 86400}d"
 
 
-# --- what users see ----------------------------------------------------------------------------------------------------
+# --- output ----------------------------------------------------------------------------------------------------------
 
 
 def _show_all(session: Session, found: Explanation, now: float) -> None:
@@ -272,7 +272,7 @@ def _show_all(session: Session, found: Explanation, now: float) -> None:
 
 
 def _blocks(session: Session, held: Sequence[Held], now: float) -> None:
-    """The nodes by reason, for a terminal that is too narrow for the table."""
+    """Print one block for each reason. This is used when the terminal is too narrow for the table."""
     printer = session.printer
     for (code, text), members in grouped(held).items():
         statuses = " or ".join(printer.painted(status) for status in sorted({name.status for name in members}))
@@ -284,36 +284,40 @@ def _blocks(session: Session, held: Sequence[Held], now: float) -> None:
         more = [f"and {len(members) - shown} more"] if len(members) > shown else []
         first = members[0]
         _labelled(
-            session, ("Nodes", " ".join([*named, *more])), ("Why", text), ("Released by", release_of(members)), ("Type", first.command),
+            session,
+            ("Nodes", " ".join([*named, *more])),
+            ("Why", text),
+            ("Unblocks when", release_of(members)),
+            ("Run", first.command),
             ("Then", then_of(members)),
-        )  # fmt: skip
+        )
 
 
 def _labelled(session: Session, *pairs: tuple[str, str]) -> None:
     for label, value in pairs:
-        start = f"  {label + ':':<13}"
+        start = f"  {label + ':':<15}"
         if value:
-            session.printer.prose(f"{start}{value}", indent=len(start), is_command=label in ("Type", "Then"))
+            session.printer.prose(f"{start}{value}", indent=len(start), is_command=label in ("Run", "Then"))
 
 
 def _headline(session: Session, found: Explanation) -> None:
     printer = session.printer
     status = printer.painted(found.status or "unknown")
     if found.leaving:
-        left = f"{counted(found.total, 'node')} still to be given back" if found.total else "every node is given back"
+        left = f"{counted(found.total, 'node')} left to clean up" if found.total else "all nodes are cleaned up"
         printer.line(f"{found.name}: {status}, {left}")
     else:
         printer.line(f"{found.name}: {status}, {found.complete}/{found.total} nodes complete")
     said = ""
     for kind in (*TOLD, "InvalidSpec"):
         message = found.conditions.get(kind)
-        if message is not None and not (message and message in said):  # `Stalled` repeats what it is about
+        if message is not None and not (message and message in said):  # `Stalled` quotes other conditions
             printer.prose(f"{kind}: {message}")
             said += f"{message}\n"
     if found.note is not None:
         printer.prose(f"{NO_OPERATOR}: {found.note}")
     if found.total == 0 and not found.leaving and "InvalidSpec" not in found.conditions:
-        printer.line("no node matches its nodeSelectors: kubectl get nodes --show-labels")
+        printer.line("no node matches its nodeSelectors; check the labels with: kubectl get nodes --show-labels")
 
 
 def _rows(held: Sequence[Held], now: float) -> Table:
@@ -326,7 +330,7 @@ def _rows(held: Sequence[Held], now: float) -> Table:
 
 
 def grouped(held: Iterable[Held]) -> dict[tuple[str, str], list[Held]]:
-    """The nodes by reason, most first; what differs only in the node's own name is one group."""
+    """Group the nodes by reason, largest group first. Messages that differ only in the node's name share a group."""
     groups: dict[tuple[str, str], list[Held]] = {}
     for name in held:
         groups.setdefault((name.code, of_any_node(name.text, name.node)), []).append(name)
@@ -337,7 +341,7 @@ def grouped(held: Iterable[Held]) -> dict[tuple[str, str], list[Held]]:
 
 
 def release_of(members: Sequence[Held]) -> str:
-    """What would release all of them."""
+    """Return what unblocks the nodes of a group."""
     first = members[0]
     return of_any_node(first.release, first.node) if members[1:] else first.release
 
@@ -370,9 +374,8 @@ def _document(found: Explanation) -> dict[str, Any]:
 def _show_node(session: Session, sight: Sight, cr: CR, found: Explanation, node: str) -> int:
     name = next((held for held in found.held if held.node == node), None)
     if session.flags.output in (Output.JSON, Output.YAML):
-        session.printer.document(
-            name.to_fields() if name is not None else {"node": node, "status": _unheld(sight, cr, node)}
-        )
+        unheld = {"node": node, "status": _unheld(sight, cr, node, for_programs=True)}
+        session.printer.document(unheld if name is None else name.to_fields())
         return 0
     if session.flags.output is Output.NAME:
         session.printer.line(f"node/{node}")
@@ -389,16 +392,16 @@ def _show_node(session: Session, sight: Sight, cr: CR, found: Explanation, node:
             "Since",
             f"{rfc3339(name.since)} ({age(time.time() - name.since)} ago)" if name.since is not None else "unknown",
         ),
-        ("Released by", name.release),
-        ("Type", name.command),
+        ("Unblocks when", name.release),
+        ("Run", name.command),
         ("Then", then_of([name])),
     )
     return 0
 
 
-def _unheld(sight: Sight, cr: CR, node: str) -> str:
+def _unheld(sight: Sight, cr: CR, node: str, *, for_programs: bool = False) -> str:
     if cr.meta.deletion_timestamp is not None:
-        return "given back"
+        return "given back" if for_programs else "cleaned up"
     found = sight.stores.nodes.get(node)
     selected = found is not None and cr.spec is not None and cr.spec.node_selector_matcher(found.metadata.labels)
     return "complete" if selected else "not selected"

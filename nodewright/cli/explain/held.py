@@ -16,7 +16,7 @@ class Then(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A node that is not complete, and why. `since` is seconds since the epoch."""
+    """A node that is not complete, and why. `since` is in seconds since the epoch."""
 
     node: str
     status: str

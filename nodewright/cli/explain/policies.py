@@ -1,4 +1,4 @@
-"""The MaintenancePolicies as `status` and `check` show them."""
+"""Reads and prints the MaintenancePolicies for `status` and `check`."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -40,7 +40,7 @@ async def read_policies(session: Session) -> list[StoredPolicy]:
 
 
 def print_policies(printer: Printer, policies: Sequence[StoredPolicy]) -> None:
-    """Print each policy's room and whether it is open."""
+    """Print each policy's remaining budget and whether it is open."""
     table = Table(_COLUMNS)
     for policy, status in policies:
         if status is None:

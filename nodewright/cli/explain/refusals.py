@@ -1,4 +1,4 @@
-"""Reads the operator's rejected writes from its events, their only record (CLI-10, JOB-15a, ROL-20a)."""
+"""Reads the operator's rejected writes from its events, which are the only record (CLI-10, JOB-15a, ROL-20a)."""
 
 import re
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ from nodewright.model.reason import Code, Reason
 from nodewright.operator.caches import api_resources as resources
 
 NAMESPACE: Final = "default"
-"""Where the events of cluster-scoped objects are."""
+"""The namespace that stores the events of cluster-scoped objects."""
 FRESH_SECONDS: Final = 900.0
 """Older events are ignored. A rejected write is retried, and reported again, at least every ten minutes."""
 _NODES: Final = (re.compile(r"\(node (\S+)\)$"), re.compile(r"^node (\S+) could not be written"))
@@ -27,7 +27,7 @@ _SELECTORS: Final = (
     "regarding.kind=NodeWright,regarding.name={cr},type=Warning",
     f"regarding.kind=Node,reason={Code.AUTO_TAINT.value},type=Warning",
 )
-"""Select the events of the NodeWright, and of untaintable new nodes, which every NodeWright skips (RTR-3)."""
+"""Select the events of the NodeWright, and of new nodes that are skipped because tainting them failed (RTR-3)."""
 
 
 class _Meta(msgspec.Struct, frozen=True, rename="camel"):
@@ -58,7 +58,7 @@ class _Event(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def node(self) -> str | None:
-        """The node it is about."""
+        """The name of the node that the event is about, if any."""
         if self.regarding.kind == "Node":
             return self.regarding.name
         return next((match[1] for pattern in _NODES if (match := pattern.search(self.note))), None)
@@ -97,7 +97,7 @@ async def refusals(session: Session, cr: str, now: float) -> Told:
         if code is None or node is None or now - at > FRESH_SECONDS or found.get(node, (0.0, None))[0] > at:
             continue
         text = event.note.removesuffix(f" (node {node})")
-        release = "mend what the API server names; it is tried again by itself"
+        release = "you fix the problem that the API server reports; the operator retries automatically"
         found[node] = (at, Reason(code, text, release, _seconds(event.event_time) or at))
     return Told({node: reason for node, (_, reason) in found.items()})
 

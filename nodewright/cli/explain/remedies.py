@@ -1,4 +1,4 @@
-"""Suggests one command for each reason that holds a node (CLI-10)."""
+"""Suggests one command for each reason why a node can be waiting (CLI-10)."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -21,18 +21,18 @@ _TAINT: Final = re.compile(r"([^\s,=]+)(?:=[^:,\s]*)?:(NoSchedule|NoExecute|Pref
 
 
 def command_for(reason: Reason, *, cr: str, node: str, package: str) -> str:
-    """Return a command that shows more or releases the node. There is always one."""
+    """Return a command that shows details or unblocks the node. Every reason has one."""
     return reason.command or _COMMANDS.get(reason.code, _show)(cr, node, package, reason)
 
 
 def has_work_left(sight: Sight, cr: str, node: str) -> bool:
-    """Whether Jobs of the NodeWright still run or end on the node."""
+    """Whether the NodeWright has unfinished Jobs on the node."""
     jobs = sight.stores.jobs.by_index(BY_CR_AND_NODE, f"{cr}/{keys.label_value(node)}")
     return any(not job.finished for job in jobs)
 
 
 def leaving_command(cr: str, node: str, *, has_work: bool) -> str:
-    """Return the command that shows why a node is not released: its Jobs, or else the events (CHG-12)."""
+    """Return the command that shows why a node is not cleaned up. It describes the Jobs or the events (CHG-12)."""
     reason = Reason(Code.JOB_TERMINATING if has_work else Code.WRITE_FAILED, "")
     return command_for(reason, cr=cr, node=node, package="")
 
@@ -45,7 +45,7 @@ def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str
         return None
     if package and "rerun the package, " in reason.release:
         return Then(f"kubectl nodewright package rerun {package} --nodewright {cr} --node", node)
-    job = _JOB.search(reason.release)  # an uninstall: a rerun would give it up (INT-15a)
+    job = _JOB.search(reason.release)  # a failed uninstall, which a rerun would cancel (INT-15a)
     return Then(f"kubectl delete job --namespace {namespace}", job[1]) if job else None
 
 
@@ -83,7 +83,7 @@ def _pods(cr: str, node: str, package: str, reason: Reason) -> str:
 
 
 def _eviction(cr: str, node: str, package: str, reason: Reason) -> str:
-    """Return the command for what keeps the pods: `drainConfig`, or the budget that rejected an eviction."""
+    """Return the command that edits `drainConfig` or shows the PodDisruptionBudget that denied an eviction."""
     del node, package
     if "drainConfig" in reason.release:
         return f"kubectl edit nodewright {cr}"
@@ -95,7 +95,7 @@ def _eviction(cr: str, node: str, package: str, reason: Reason) -> str:
 
 
 def _its(kind: str) -> Command:
-    """The Jobs, or pods, of the NodeWright on the node, with their events."""
+    """Build a command that describes the NodeWright's Jobs or pods on the node, with their events."""
 
     def describe(cr: str, node: str, package: str, reason: Reason) -> str:
         del package, reason
@@ -106,9 +106,9 @@ def _its(kind: str) -> Command:
 
 
 def _other_interrupt(cr: str, node: str, package: str, reason: Reason) -> str:
-    """Return the command for the logs of our own Job, or to describe another NodeWright's.
+    """Return the command that shows the logs of this NodeWright's Job, or describes the other NodeWright's Job.
 
-    Explaining the other NodeWright could just point back to this one.
+    Running `explain` on the other NodeWright could just point back to this one.
     """
     found = _PREDECESSOR.search(reason.text)
     return _its("jobs,pods")(found[1], node, package, reason) if found else _logs(cr, node, package, reason)

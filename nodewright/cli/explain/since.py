@@ -1,4 +1,4 @@
-"""Finds the best available time since which a node has been held (CLI-10)."""
+"""Estimates when a node started waiting (CLI-10)."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -14,7 +14,11 @@ _CONDITIONS: Final[Mapping[Code, str]] = {Code.IGNORED: "NodesIgnored"}
 
 
 def since_of(sight: Sight, cr: CR, name: str, reason: Reason | None) -> float | None:
-    """Return the reason's own time, else that of its condition, its Job, the pick, or the node becoming incomplete."""
+    """Return when the node started waiting.
+
+    The sources are tried in this order: the reason, its condition, the latest Job, the node's selection for a batch,
+    and the time at which the node or the NodeWright became incomplete.
+    """
     if reason is not None and reason.since is not None:
         return reason.since
     kind = "" if reason is None else _CONDITIONS.get(reason.code, reason.code.value)

@@ -40,7 +40,7 @@ _DEFAULT_COMPARTMENT: Final = "__default__"
 
 @dataclass(frozen=True, slots=True)
 class _Reason:
-    """One cause and the nodes that it holds; no nodes if it holds the NodeWright as a whole."""
+    """One reason and the nodes that it affects. `nodes` is empty if it affects the whole NodeWright."""
 
     code: str
     message: str
@@ -67,7 +67,7 @@ async def show(session: Session, name: str | None) -> int:
     table = Table(_COLUMNS)
     for rollout in rollouts:
         _add(table, rollout)
-    session.printer.table(table, empty='The cluster has no NodeWright; "nodewright init" prints one to start from.')
+    session.printer.table(table, empty='The cluster has no NodeWright. Run "nodewright init" to print an example.')
     if session.flags.output.is_for_people and not session.flags.no_headers:
         _print_budgets(session.printer, rollouts)
         print_policies(session.printer, await read_policies(session))
@@ -91,7 +91,7 @@ async def _rollout(session: Session, cr: NodeWrightObject) -> _Rollout:
 
 
 def _reasons(found: Explanation) -> list[_Reason]:
-    """Return one reason for each code. Conditions repeat them, so those are used only if no node is held."""
+    """Return one reason for each code. Conditions repeat the reasons, so they are used only if no node is waiting."""
     by_code: dict[str, list[tuple[str, list[Held]]]] = {}
     for (code, text), members in grouped(found.held).items():
         by_code.setdefault(code, []).append((text, members))

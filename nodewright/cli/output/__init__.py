@@ -1,1 +1,1 @@
-"""What commands print: tables, JSON and YAML, the live view, the report and the text of a simulation."""
+"""Command output: tables, JSON and YAML, the live view, the report and the simulation summary."""

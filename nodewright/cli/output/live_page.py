@@ -23,7 +23,7 @@ _PAGE_WAIT_SECONDS: Final = 0.3
 """Reading a large cluster takes seconds, and a browser shows nothing until the page arrives."""
 
 Look = Callable[[], Awaitable[dict[str, Any]]]
-"""Reads the cluster and gives what the page draws."""
+"""Reads the cluster and returns the page's data."""
 
 
 class LivePage:
@@ -47,7 +47,7 @@ class LivePage:
             return response
 
     async def data(self, _: web.Request) -> web.Response:
-        """The data alone."""
+        """Serve the page's data as JSON."""
         return await self._answer(web.json_response)
 
     async def _answer(self, respond: Callable[[dict[str, Any]], web.Response]) -> web.Response:
@@ -69,7 +69,7 @@ class LivePage:
             return self._seen[1]
 
     async def show_the_end(self) -> None:
-        """Wait until an open browser has fetched the final state, if there is one."""
+        """If a browser has the page open, wait until it has fetched the final state."""
         if time.monotonic() - self._asked > 3 * LOOK_AGAIN_SECONDS:
             return
         self._seen = None

@@ -13,7 +13,7 @@ _AROUND_INTERRUPTS = (Stage.INTERRUPT, Stage.POST_INTERRUPT, Stage.UNINSTALL_INT
 
 
 def completed_at(cr: str, node: Node) -> float:
-    """When the node's condition turned to complete, in seconds since the epoch; 0 if it has not."""
+    """Return when the node became complete, in seconds since the epoch, or 0 if it is not complete."""
     found = (each for each in node.status.conditions if each.type == keys.not_ready_condition(cr))
     return max((seconds(each.last_transition_time) for each in found if each.status == "False"), default=0.0)
 
@@ -21,10 +21,11 @@ def completed_at(cr: str, node: Node) -> float:
 def last_cordon(
     cr: str, spec: NodeWrightSpec, node: Node, picked: float, spans: Sequence[Span]
 ) -> tuple[float, float | None] | None:
-    """The start and end of the cordon since the pick, if there was one. The end is None while it lasts.
+    """Return the start and end of the node's cordon since it was selected for a batch, or None if it had no cordon.
 
-    It starts when the stages that need no cordon have ended, and ends with the last one that does, or with the health
-    checks. Without Jobs, a complete node with an interrupt counts from its pick to its completion.
+    The end is None while the node is still cordoned. The cordon starts after the stages that do not need it. It ends
+    after the last stage that needs it, or after the health checks. If the Jobs are gone, a complete node with an
+    interrupt counts as cordoned from its selection to its completion.
     """
     spans = [span for span in spans if span.start >= picked]
     is_cordoned = node.metadata.annotations.get(keys.cordon_key(cr)) == "true"

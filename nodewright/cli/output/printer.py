@@ -34,7 +34,7 @@ _PAINTED: Final = re.compile(r"(\x1b\[\d+m[^\x1b]*\x1b\[0m)")
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column of a table; `wide` ones come with `-o wide` only."""
+    """A table column. A `wide` column is shown only with `-o wide`."""
 
     name: str
     wide: bool = False
@@ -50,7 +50,7 @@ class Table:
     names: list[str] = field(default_factory=list)
 
     def add(self, row: Sequence[object], item: Mapping[str, Any], name: str) -> None:
-        """A row; an empty cell reads `<none>`."""
+        """Add a row. An empty cell is shown as `<none>`."""
         self.rows.append([text(cell) for cell in row])
         self.items.append(item)
         self.names.append(name)
@@ -82,7 +82,7 @@ def folded(words: str, *, width: int, indent: int, break_long_words: bool = Fals
 
 
 class Printer:
-    """Prints in the format that the flags ask for."""
+    """Prints in the requested output format."""
 
     def __init__(self, flags: Flags) -> None:
         self.flags = flags

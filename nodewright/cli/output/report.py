@@ -1,7 +1,7 @@
 """`report NAME`: draws the page of `simulate --report` for a real rollout (CLI-12a).
 
-It uses what the cluster retains: picks in Node annotations, Jobs and their pods until the TTL, and each node's current
-reason. Notes say what is no longer available. Nothing is written to the cluster.
+It uses what the cluster retains: batches in Node annotations, Jobs and their pods until the TTL, and each node's
+current reason. Notes list the data that is no longer available. Nothing is written to the cluster.
 """
 
 import asyncio
@@ -47,7 +47,7 @@ _AFTER_A_STAGE: Final = (
     Code.HEALTH_UNKNOWN,
 )
 _AFTER_VERIFYING: Final = (Code.SOAKING, Code.HEALTH_FAILED)
-"""Reasons of a node in progress that are drawn from the end of its last stage."""
+"""Reasons that follow the health checks. The time between the last stage and such a reason is drawn as verifying."""
 
 
 class _Moments(msgspec.Struct, frozen=True, rename="camel"):
@@ -74,7 +74,7 @@ class _PodStatus(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class KeptPod(msgspec.Struct, frozen=True):
-    """A pod of a stage, as far as a report asks: when its containers began and ended."""
+    """The fields of a stage's pod that the report needs, such as when its containers started and finished."""
 
     metadata: ObjectMeta
     status: _PodStatus = _PodStatus()
@@ -87,7 +87,7 @@ class _Described(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class Drawing:
-    """A rollout at the time `seen`. Its times count from `began`. Both are RFC 3339."""
+    """A rollout as observed at `seen`, with times relative to `began`. Both are RFC 3339 timestamps."""
 
     outcome: Outcome
     timeline: Timeline
@@ -96,14 +96,14 @@ class Drawing:
     seen: str
 
     def data(self) -> dict[str, Any]:
-        """What the page draws."""
+        """Return the data that the page draws."""
         return blob_of(self.outcome, self.timeline, title=self.title, began=self.began, seen=self.seen)
 
 
 async def show(session: Session, name: str, file: str) -> int:
     """Write the page to `file`: `-` is standard output, and the default is `NAME.html`.
 
-    With `-o json|yaml` it prints the same document as `simulate` to standard output, unless `file` is a page.
+    With `-o json|yaml` it prints the same document as `simulate` to standard output, unless `file` ends in `.html`.
 
     Raises:
         WrongUsage: a file is named for JSON or YAML output.
@@ -112,7 +112,7 @@ async def show(session: Session, name: str, file: str) -> int:
     for_programs = session.flags.output in (Output.JSON, Output.YAML) and not file.endswith(".html")
     if for_programs and file not in ("", "-"):
         raise WrongUsage(
-            f"--to {file} is where a page goes, and {session.flags.output.value} goes to standard output: use > {file}"
+            f"--to {file} is only for the HTML page; to save -o {session.flags.output.value}, use > {file}"
         )
     drawing = await _drawing(session, name)
     if for_programs:
@@ -133,7 +133,7 @@ async def show(session: Session, name: str, file: str) -> int:
 
 
 async def data(session: Session, name: str) -> dict[str, Any]:
-    """What the page draws of the rollout as it is now.
+    """Return the page's data for the current state of the rollout.
 
     Raises:
         CommandFailed: there is no such NodeWright.
@@ -145,14 +145,14 @@ async def _drawing(session: Session, name: str) -> Drawing:
     sight = await look(session, name)
     cr = sight.cr(name)
     if cr is None:
-        raise CommandFailed(f'NodeWright "{name}" not found; "kubectl get nodewrights" lists those there are')
+        raise CommandFailed(f'NodeWright "{name}" not found; list them with "kubectl get nodewrights"')
     namespace = await session.namespace()
     raws = await listed(session, resources.POD, within=namespace, label=f"{keys.LABEL_NAME}={name}")
     return draw(sight, cr, [msgspec.json.decode(raw, type=KeptPod) for raw in raws])
 
 
 def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
-    """The rollout that `sight` sees."""
+    """Reconstruct the rollout from the cluster state in `sight`."""
     outcomes = sight.plan(cr).outcomes
     picks = {name: _pick(sight, cr, name) for name in outcomes}
     spans, notes = _kept_spans(sight, cr, pods, outcomes)
@@ -226,7 +226,7 @@ def _tell(
     spans: list[Span],
     began: float,
 ) -> None:
-    """Add one node to the timeline: it waits, is picked, and has had its current Status since its last stage."""
+    """Add one node to the timeline: its wait, its selection for a batch, and its Status since its last stage."""
     timeline.track(cr, node).spans.extend(
         replace(span, start=span.start - began, end=None if span.end is None else span.end - began)
         for span in sorted(spans, key=lambda span: span.start)
@@ -277,11 +277,10 @@ def _kept_spans(
             spans.setdefault(node, []).extend(found)
     notes = []
     if lost:
-        notes.append(
-            f"{counted(lost, 'failed attempt')} counted but not drawn: a stage keeps its first and its latest pod"
-        )
+        attempts = counted(lost, "failed attempt")
+        notes.append(f"{attempts} counted but not drawn: only a stage's first and latest pods are kept")
     if strays:
-        notes.append(f"{counted(strays, 'Job')} of nodes that are gone or no longer selected not shown")
+        notes.append(f"{counted(strays, 'Job')} not shown because the node was deleted or is no longer selected")
     return spans, notes
 
 
@@ -302,7 +301,7 @@ def _spans(job: Job, pods: Sequence[KeptPod], cr: str, node: str, stage: str) ->
 
 
 def _moments(pod: KeptPod) -> tuple[float, float | None]:
-    """When its first container began and its last ended; None while it is at work."""
+    """Return when the pod's first container started and its last one finished. The end is None while it runs."""
     status = pod.status
     states = [each.state for each in (*status.init_container_statuses, *status.container_statuses)]
     began = [seconds(ran.started_at) for state in states if (ran := state.terminated or state.running) is not None]

@@ -20,13 +20,13 @@ from nodewright.simulator.timeline import COMPLETE, Batch, Saying, Span, Timelin
 from nodewright.words import counted, shortened
 
 SHOWN: Final = 10
-"""The most failures, and the most incomplete nodes, that are listed individually."""
+"""The maximum number of failures, and of incomplete nodes, that are listed individually."""
 _DEFAULT: Final = "__default__"
 _REFRESH_SECONDS: Final = 0.1
 _DRAWING_SHARE: Final = 0.05
 """The share of real time that may be spent on drawing, which counts all nodes each time."""
 _ROOMY: Final = 75
-"""Columns of a terminal that has room for whole headings."""
+"""The minimum terminal width for unabbreviated headings."""
 _STYLES: Final = {
     "complete": "green",
     "in_progress": "cyan",
@@ -40,13 +40,13 @@ _STYLES: Final = {
 
 
 def clock(seconds: float) -> str:
-    """`1:02:03`."""
+    """Format seconds as `1:02:03`."""
     whole = int(seconds)
     return f"{whole // 3600}:{whole // 60 % 60:02d}:{whole % 60:02d}"
 
 
 def span_of_time(seconds: float) -> str:
-    """`1h 02m`, `2m 03s`, `4.5s`."""
+    """Format a duration as `1h 02m`, `2m 03s` or `4.5s`."""
     if seconds < 60:
         return f"{seconds:.1f}s"
     whole = round(seconds)
@@ -81,7 +81,7 @@ class Lines:
         self._timeline = timeline
 
     def batch(self, batch: Batch) -> None:
-        """A batch begins."""
+        """Print that a batch begins."""
         where = "" if batch.compartment == _DEFAULT else f" of compartment {batch.compartment}"
         self._say(batch.at, f"{batch.cr}: batch {batch.number}{where} begins")
 
@@ -168,7 +168,7 @@ class LiveTable:
         self._live.console.print(f"{clock(at):>8}  applied {file}", highlight=False, markup=False)
 
     def looked(self, at: float) -> None:
-        """Draw, if the last picture is old enough in real time."""
+        """Redraw the table if enough real time has passed since the last redraw."""
         now = time.monotonic()
         if now < self._due or self._timeline is None:
             return
@@ -219,18 +219,18 @@ class LiveTable:
 
 
 def _holding(timeline: Timeline) -> Iterable[Text]:
-    """A line for each budget that holds nodes now."""
+    """Yield a line for each PodDisruptionBudget that is blocking a drain."""
     nodes: dict[str, list[str]] = {}
     for hold in timeline.holds:
         if hold.end is None:
             nodes.setdefault(hold.budget, []).append(hold.node)
     for budget, held in sorted(nodes.items())[:SHOWN]:
-        text = f"PodDisruptionBudget {budget} holds {shortened(held, SHOWN)}"
+        text = f"PodDisruptionBudget {budget} is blocking {shortened(held, SHOWN)}"
         yield Text(text, style="yellow", no_wrap=True, overflow="ellipsis")
 
 
 def _by_compartment(timeline: Timeline, cr: str) -> dict[str, dict[str, int]]:
-    """Count each compartment's nodes by Status. Nodes that were never picked come from the published counts."""
+    """Count each compartment's nodes by Status. Nodes not yet in a batch come from the published counts."""
     found: dict[str, dict[str, int]] = {}
     published = timeline.compartments.get(cr, {})
     for track in timeline.tracks.get(cr, {}).values():
@@ -245,12 +245,12 @@ def _by_compartment(timeline: Timeline, cr: str) -> dict[str, dict[str, int]]:
 
 
 def told(span: Span) -> str:
-    """How an attempt failed: `drivers 2.0.0 apply failed (exit code 1), attempt 2`."""
+    """Describe a failed attempt: `drivers 2.0.0 apply failed (exit code 1), attempt 2`."""
     return f"{span.package} {span.version} {span.stage} {how_it_ended(span.outcome)}, attempt {span.attempt}"
 
 
 def how_it_ended(outcome: str) -> str:
-    """`failed (exit code 1)`, of an outcome as the ledger tells it."""
+    """Describe an outcome from the ledger, such as `failed (exit code 1)` for `failed:1`."""
     kind, _, detail = outcome.partition(":")
     return {
         "failed": f"failed (exit code {detail})",
@@ -276,7 +276,7 @@ def print_summary(console: Console, outcome: Outcome, *, wall: float) -> None:
     if outcome.succeeded:
         head, style = f"Every node is complete: {took} simulated", "green"
     elif outcome.ending is Ending.COMPLETE:
-        head, style = "No node is selected: compare nodeSelectors with the nodes' labels", "bold red"
+        head, style = "No node is selected: check nodeSelectors against the nodes' labels", "bold red"
     elif outcome.ending is Ending.STUCK:
         head, style = f"The rollout is stalled and needs your action: {took} simulated", "bold red"
     else:
@@ -289,7 +289,7 @@ def print_summary(console: Console, outcome: Outcome, *, wall: float) -> None:
 
 
 def print_line(console: Console, text: str, *, style: str = "") -> None:
-    """A terminal gets a long line broken between words, and what follows indented; a file gets it as it is."""
+    """Print a line. On a terminal, a long line is wrapped between words and indented."""
     if console.is_terminal:
         indent = " " * (len(text) - len(text.lstrip()) + 2)
         width = max(console.width, 40)
@@ -298,7 +298,7 @@ def print_line(console: Console, text: str, *, style: str = "") -> None:
 
 
 def _budget(one: BudgetOutcome) -> str:
-    """`PodDisruptionBudget prod/web held 3 nodes for up to 2m 30s: node-1, ...`."""
+    """Describe a budget's effect: `PodDisruptionBudget prod/web held 3 nodes for up to 2m 30s: node-1, ...`."""
     nodes, took = counted(len(one.nodes), "node"), span_of_time(one.seconds)
     still = f"; it still holds {shortened(one.still, SHOWN)}" if one.still else ""
     return f"PodDisruptionBudget {one.name} held {nodes} for up to {took}: {shortened(one.nodes, SHOWN)}{still}"
@@ -356,7 +356,7 @@ def _batch_lines(cr: CrOutcome) -> Iterable[str]:
 
 
 def cost_lines(cr: CrOutcome) -> list[str]:
-    """What the rollout cost, and what would cut that (WRK-10). Nothing if no node has started."""
+    """Describe the rollout's cost and how to reduce it (WRK-10). The result is empty if no node has started."""
     cost = cr.cost
     if not cost.ideal:
         return []
@@ -364,7 +364,7 @@ def cost_lines(cr: CrOutcome) -> list[str]:
     if cost.most_out_of_service:
         hours, most = cost.out_of_service / 3600, counted(cost.most_out_of_service, "node")
         down = f"Out of service: {hours:.2f} node-hours, at most {most} at the same time."
-    ratio = f"; it took {cr.finished_at / cost.ideal:.2f} times that" if cr.finished_at else ""
+    ratio = f"; it took {cr.finished_at / cost.ideal:.2f} times as long" if cr.finished_at else ""
     return [down, f"Ideal duration for its budget: {span_of_time(cost.ideal)}{ratio}.", *cost.advice]
 
 
@@ -398,14 +398,14 @@ def _stage_table(cr: CrOutcome) -> Table:
 
 
 def _failure(each: Failure) -> str:
-    """`drivers 2.0.0 apply failed (exit code 1): 4 attempts on node-0007`."""
+    """Describe one kind of failure: `drivers 2.0.0 apply failed (exit code 1): 4 attempts on node-0007`."""
     attempts = counted(each.attempts, "attempt")
     what = f"{each.package} {each.version} {each.stage} {how_it_ended(each.outcome)}"
     return f"{what}: {attempts} on {shortened(each.nodes, SHOWN)}"
 
 
 def _reasons(unfinished: Iterable[Unfinished]) -> Iterable[str]:
-    """Nodes with the same reason in one line."""
+    """Describe the incomplete nodes, grouped by reason."""
     groups: dict[tuple[str, str, str, str], list[Unfinished]] = {}
     for member in unfinished:
         text, release = of_any_node(member.text, member.node), of_any_node(member.release, member.node)

@@ -76,14 +76,14 @@ def _wrapped(row: Row, widths: Sequence[int], gap: int, *, is_head: bool) -> Ite
 
 
 def _below_first(row: Row, widths: Sequence[int], *, is_head: bool) -> Iterator[list[str]]:
-    """The first cell, usually a long node name, on a line of its own, and the others indented below it."""
+    """Put the first cell, usually a long node name, on its own line, and indent the other cells below it."""
     yield [row[0]]
     for line in _wrapped(row[1:], widths, _NARROW_GAP, is_head=is_head):
         yield [_INDENT, *line]
 
 
 def _fields(head: Row, row: Row, width: int) -> Iterator[list[str]]:
-    """An empty line, then one labelled field on each line. A value that is too long for that goes below its label."""
+    """Yield an empty line, then one labelled field per line. A value that is too long goes below its label."""
     yield []
     start = max(map(len, head)) + len(": ")
     for name, cell in zip(head, row, strict=True):

@@ -26,11 +26,11 @@ from nodewright.words import printable, shortened
 
 INTERVAL: Final = 1.0
 LONGEST_INTERVAL: Final = 10.0
-"""Seconds between two tries while the connection is lost."""
+"""The maximum number of seconds between retries while the connection is lost."""
 WINDOW: Final = 900.0
-"""Seconds over which the rate is taken: long enough for several batches, short enough to follow a change."""
+"""The rate is averaged over this many seconds: long enough for several batches, short enough to follow a change."""
 SHORTEST: Final = 60.0
-"""Seconds that a rate is taken over at least: the nodes of a batch end together."""
+"""The minimum number of seconds over which a rate is measured, because the nodes of a batch finish together."""
 BAR: Final = 30
 NAMES: Final = 5
 _INKED: Final = re.compile(r"(?<=: )\w+(?=, \d+/\d+ nodes)|\b\w+(?=: )|#+|STOPPED")
@@ -42,7 +42,7 @@ class Pace:
     """Tracks the number of complete nodes over time, to estimate the rate and the time left."""
 
     samples: list[tuple[float, int]] = field(default_factory=list)
-    """The polls at which the number of complete nodes rose. The time between two of them is that of a batch."""
+    """The polls at which the number of complete nodes rose. Consecutive samples are about one batch apart."""
     now: float = 0.0
     complete: int | None = None
 
@@ -58,7 +58,7 @@ class Pace:
 
     @property
     def per_second(self) -> float:
-        """Nodes a second; 0 while nothing is known."""
+        """Nodes completed per second, or 0 until there are enough samples."""
         if len(self.samples) < 2 or self.now - self.samples[0][0] < SHORTEST:
             return 0.0
         begun, before = self.samples[0]
@@ -75,26 +75,26 @@ class View:
 
     @staticmethod
     def of(cr: NodeWrightObject) -> "View":
-        """What its status says."""
+        """Build the view from the NodeWright's status."""
         return View(cr.metadata.name, cr.metadata.generation, parse_status(cr.status))
 
     @property
     def counts(self) -> tuple[int, int]:
-        """Complete and all nodes."""
+        """The number of complete nodes and the total number of nodes."""
         complete, _, total = self.status.complete_nodes.partition("/")
         return (int(complete), int(total)) if complete.isdigit() and total.isdigit() else (0, 0)
 
     @property
     def done(self) -> bool:
-        """Complete, for the spec as it is."""
+        """Whether the rollout is complete for the current spec."""
         return self.status.status == "complete" and self.status.observed_generation == self.generation
 
     def nodes(self, status: str) -> list[str]:
-        """The nodes of that Status."""
+        """Return the sorted names of the nodes that have this Status."""
         return sorted(name for name, item in self.status.node_status.items() if item == status)
 
     def message(self, kind: str) -> str | None:
-        """The message of a condition that is true."""
+        """Return the condition's message if the condition is true, else None."""
         return next((c.message for c in self.status.conditions if c.type == kind and c.status == "True"), None)
 
 
@@ -103,7 +103,7 @@ async def show_with_page(session: Session, name: str | None) -> int:
     from nodewright.cli.output import live_page, report
 
     if name is None:
-        raise WrongUsage("--web draws one rollout: say which, as in watch NAME --web")
+        raise WrongUsage("--web shows a single rollout; name it: watch NAME --web")
     async with live_page.served(lambda: report.data(session, name)) as (page, address):
         session.printer.note(f"Live until this command ends: {address}")
         code = await show(session, name)
@@ -112,12 +112,10 @@ async def show_with_page(session: Session, name: str | None) -> int:
 
 
 async def show(session: Session, name: str | None) -> int:
-    """Watch until every rollout that is watched is complete."""
+    """Show progress until all watched rollouts are complete."""
     flags = session.flags
     if not flags.output.is_for_people:
-        raise WrongUsage(
-            f"watch draws for a person and has no {flags.output.value}; kubectl get nodewrights -w -o json has it"
-        )
+        raise WrongUsage(f'watch does not support -o {flags.output.value}; use "kubectl get nodewrights -w -o json"')
     screen = Screen(session, live=sys.stdout.isatty() and flags.output in (Output.TABLE, Output.WIDE))
     paces: dict[str, Pace] = {}
     pause, seen = INTERVAL, False
@@ -134,7 +132,7 @@ async def show(session: Session, name: str | None) -> int:
         pause, seen = INTERVAL, True
         views = [View.of(cr) for cr in crs]
         if not views:
-            session.printer.note("there is no NodeWright" if name is None else f"NodeWright {name} is gone")
+            session.printer.note("there is no NodeWright" if name is None else f"NodeWright {name} was deleted")
             return 0 if name is None else 1
         now = time.monotonic()
         for view in views:
@@ -207,7 +205,7 @@ def sentence(view: View, pace: Pace) -> str:
 
 
 def screen(view: View, pace: Pace, *, width: int) -> list[str]:
-    """The rollout for a terminal of that width."""
+    """Return the lines that show the rollout on a terminal of this width."""
     complete, total = view.counts
     lines = [f"{view.name}: {view.status.status or 'unknown'}, {complete}/{total} nodes complete"]
     if left := _left(view, pace):
@@ -239,7 +237,7 @@ def _compartment(compartment: CompartmentStatus) -> str:
         return f"complete after batch {batch.current_batch}"
     # A strategy's batch may be larger than the budget, which does not cap it (ROL-7).
     most = f" of {compartment.ceiling}" if compartment.in_progress <= compartment.ceiling else ""
-    told = f"batch {batch.current_batch}, {compartment.in_progress}{most} at work"
+    told = f"batch {batch.current_batch}, {compartment.in_progress}{most} in progress"
     failed = f", {batch.failed_nodes} failed" if batch.failed_nodes else ""
     return f"{told}{failed}{', STOPPED' if batch.should_stop else ''}"
 
@@ -250,18 +248,18 @@ def _aligned(cells: Sequence[str], *, to_the_right: bool = False) -> list[str]:
 
 
 def bar(done: int, of: int, *, room: int) -> str:
-    """How far it is, in at most `room` characters."""
+    """Draw a progress bar that is `room` characters wide, but at least 5 and at most `BAR`."""
     size = max(5, min(BAR, room))
     full = size * done // of if of else size
     return f"[{'#' * full}{'-' * (size - full)}]"
 
 
 def _left(view: View, pace: Pace) -> str:
-    """Format the rate and the time left; empty if unknown, and without the time while user action is needed."""
+    """Format the rate and the time left, if known. The time is omitted while the rollout needs user action."""
     complete, total = view.counts
     if view.done or pace.per_second <= 0:
         return ""
-    rate = f"{pace.per_second * 60:.1f} nodes a minute"
+    rate = f"{pace.per_second * 60:.1f} nodes per minute"
     if view.message("Stalled") or any(it.batch_state.should_stop for it in view.status.compartment_statuses.values()):
         return rate
     return f"{rate}, about {age((total - complete) / pace.per_second)} left"

@@ -1,7 +1,7 @@
 """`diff -f FILE`: shows which stages would run on which nodes if the manifest were applied (CLI-11a).
 
-The engine plans one reconcile with the manifest in place. Each node's entries then show where its packages stand, and
-the remaining stages are those that would run. Batches and order are left to `plan`. Nothing is written.
+The engine plans one reconcile with the manifest in place. Each node's entries then show its packages' progress, and
+the remaining stages are those that would run. Nothing is written. For batches and their order, see `plan`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,14 +24,14 @@ from nodewright.model.reason import Code
 from nodewright.words import shortened
 
 _LEFT_ALONE: Final = (Code.IGNORED, Code.TAINT, Code.MALFORMED)
-"""Nothing runs on these nodes until a person changes them (ROL-2, ROL-3, LIF-4)."""
+"""Nothing runs on these nodes until a user changes them (ROL-2, ROL-3, LIF-4)."""
 SHOWN: Final = 4
 _COLUMNS: Final = (Column("PACKAGE"), Column("FROM"), Column("TO"), Column("STAGES"), Column("NODES"), Column("NAMES"))
 
 
 @dataclass(slots=True)
 class Difference:
-    """The steps of one NodeWright with the nodes that take them, and what is held back, in words."""
+    """The result for one NodeWright. `steps` maps each step to its nodes, and `held` describes the blocked work."""
 
     name: str
     steps: dict[Step, list[str]] = field(default_factory=dict)
@@ -79,7 +79,7 @@ def _print_changes(session: Session, changes: Sequence[FieldChange]) -> None:
 
 
 def difference(sight: Sight, document: Document) -> Difference:
-    """What would run for the document's NodeWright on what `sight` sees."""
+    """Return the stages that the document's NodeWright would run on the cluster state in `sight`."""
     imagine(sight, document)
     cr = sight.cr(document.name)
     assert cr is not None
@@ -92,13 +92,13 @@ def difference(sight: Sight, document: Document) -> Difference:
 
 
 def _left_alone(outcome: NodeOutcome) -> str | None:
-    """Why nothing runs on the node whatever the manifest says; None where something may."""
+    """Return why the node is skipped regardless of the manifest, or None if it is not skipped."""
     reason = outcome.reason
     return reason.text if reason is not None and reason.code in _LEFT_ALONE else None
 
 
 def _told(left_alone: Mapping[str, str]) -> list[str]:
-    """One line for the nodes that are left alone for the same reason."""
+    """Return one line for each group of nodes that are skipped for the same reason."""
     return [
         f"{shortened(sorted(node for node, its in left_alone.items() if its == why), SHOWN)}: {why}"
         for why in sorted(set(left_alone.values()))

@@ -1,4 +1,4 @@
-"""Lists the fields that a manifest would change in the object that is in the cluster (CLI-11a)."""
+"""Lists the fields that a manifest would change in the live object (CLI-11a)."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -37,7 +37,7 @@ class FieldChange:
     after: Any
 
     def to_fields(self) -> dict[str, Any]:
-        """The change for `-o json` and `-o yaml`."""
+        """Return the fields for JSON and YAML output."""
         return {"kind": self.kind, "name": self.name, "field": self.path, "from": self.before, "to": self.after}
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Health in `plan`: every check is assumed to pass, and every approval to be given."""
+"""Models health for `plan`, which assumes that every check passes and every approval is given."""
 
 from typing import Any
 
@@ -11,6 +11,7 @@ from nodewright.model import health
 from nodewright.model.health import NodeHealth, Phase
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import CR
+from nodewright.words import counted
 
 
 def passed(cr: CR, plan: Plan) -> dict[str, str]:
@@ -21,7 +22,7 @@ def passed(cr: CR, plan: Plan) -> dict[str, str]:
 
 
 def approve(sight: Sight, cr: CR, plan: Plan, approvals: list[int]) -> bool:
-    """Imagine the pending approval given, and add its batch to `approvals`; return False if there is none."""
+    """Grant the pending approval in the local stores and add its batch to `approvals`. Return False if none is due."""
     record = plan.health
     if record is None or not record.approval or record.halted:
         return False
@@ -38,12 +39,11 @@ def approve(sight: Sight, cr: CR, plan: Plan, approvals: list[int]) -> bool:
 
 
 def described(spec: Health | None) -> str:
-    """Describe what each node goes through after its packages; empty without `health`."""
+    """Describe the health checks that follow a node's packages. The result is empty if `health` is not set."""
     if spec is None:
         return ""
     checks = ", ".join(["Ready", *(check.name for check in spec.checks)])
     soak = f", then soaks for {spec.soak}" if spec.soak_seconds > 0 else ""
-    return (
-        f"each node must pass {checks} for {spec.stable_for or DEFAULT_STABLE_FOR} within {spec.timeout or DEFAULT_TIMEOUT}"
-        f"{soak}; failure number {spec.max_failed + 1} halts the rollout"
-    )
+    stable_for, timeout = spec.stable_for or DEFAULT_STABLE_FOR, spec.timeout or DEFAULT_TIMEOUT
+    halt = f"the rollout halts after {counted(spec.max_failed + 1, 'failed node')}"
+    return f"each node must pass {checks} for {stable_for} within {timeout}{soak}; {halt}"

@@ -15,7 +15,7 @@ from nodewright.model.outcome import NodeOutcome
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What happens to a package on a node: from which version to which, by which stages. None is no version."""
+    """A package's version change on a node, and the stages that it runs. A version of None means not installed."""
 
     package: str
     before: str | None
@@ -24,7 +24,7 @@ class Step:
 
 
 def steps_of(cr: str, spec: NodeWrightSpec, outcomes: Mapping[str, NodeOutcome]) -> dict[Step, list[str]]:
-    """The steps, in the order of the packages' dependencies, with the nodes that take them."""
+    """Return the steps in dependency order, each with the nodes that it applies to."""
     found: dict[Step, list[str]] = {}
     for name in package_order(spec.packages):
         for node, outcome in sorted(outcomes.items()):
@@ -43,7 +43,7 @@ def _step(cr: str, spec: NodeWrightSpec, name: str, outcome: NodeOutcome) -> Ste
         after = ("uninstall-interrupt",) if package.interrupt is not None else ()
         return Step(name, before, None, ("uninstall", *after) if leaving.stage is Stage.UNINSTALL else after)
     if package.uninstall.enabled and package.uninstall.apply:
-        return None  # it is not there, and stays away
+        return None  # the package is not installed and must not be
     entry = next((entry for entry in own if entry.version == package.version), None)
     stages = _from_apply(package) if entry is None else _from(entry, package)
     return Step(name, before, package.version, stages) if stages else None
@@ -54,7 +54,7 @@ def _from_apply(package: Package) -> tuple[str, ...]:
 
 
 def _from(entry: Entry, package: Package) -> tuple[str, ...]:
-    """The stages from where the entry stands to its end."""
+    """Return the entry's remaining stages."""
     stage = next_stage(entry)
     interrupts = ("interrupt", "post-interrupt") if owed_interrupts(entry, package) else ()
     if stage is Stage.APPLY and entry.upgrade_pending:
@@ -67,7 +67,7 @@ def _from(entry: Entry, package: Package) -> tuple[str, ...]:
 
 
 def _version_now(cr: str, name: str, outcome: NodeOutcome) -> str | None:
-    """The version that the node has, as its node state says; of several the one that is complete."""
+    """Return the package's version in the node state. If there are several, prefer the complete one."""
     state = node_state.parse(outcome.plan.node.metadata.annotations.get(keys.node_state_key(cr)))
     if isinstance(state, Malformed):
         return None

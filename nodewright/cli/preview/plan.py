@@ -1,7 +1,7 @@
 """`plan -f FILE`: shows what applying a manifest would do, using the operator's engine and writing nothing (CLI-11).
 
-The engine plans a reconcile with the manifest in place. The nodes that it picks are assumed to succeed, and it plans
-again, so that the batches come out as the operator would form them.
+The engine plans a reconcile with the manifest in place. The nodes that it selects are assumed to succeed, and it plans
+again. This gives the same batches that the operator would form.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -128,10 +128,10 @@ def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document]
     for document in documents:
         faults = faults_of(document)
         for fault in faults or ():
-            printer.error(document.told(fault.path, f"admission would refuse it: {fault}"))
+            printer.error(document.told(fault.path, f"admission would reject it: {fault}"))
             refused = True
         if faults is not None and (document.kind, document.name) in seen:
-            raise CommandFailed(document.told("metadata.name", "it is there twice; leave one of them out"))
+            raise CommandFailed(document.told("metadata.name", "the object is defined twice; remove one definition"))
         seen.add((document.kind, document.name))
     if refused:
         return None
@@ -161,7 +161,8 @@ async def admitted(session: Session, documents: Sequence[Document]) -> list[tupl
         there = sight.cr(document.name)
         if there is not None and there.meta.deletion_timestamp is not None:
             session.printer.note(
-                f"NodeWright {document.name} is being deleted, and takes no manifest any more: this is told as if it stayed"
+                f"NodeWright {document.name} is being deleted, so the manifest would have no effect; "
+                "this preview ignores the deletion"
             )
         for other in ours:
             if other is not document:
@@ -202,7 +203,7 @@ async def foresee_all(session: Session, documents: Sequence[Document]) -> list[F
 
 
 def print_foreseen(printer: Printer, found: Sequence[Foreseen]) -> None:
-    """Print it in the format that the flags ask for."""
+    """Print the planned rollouts in the requested output format."""
     if printer.flags.output in (Output.JSON, Output.YAML):
         printer.document([each.to_fields() for each in found])
         return
@@ -211,7 +212,7 @@ def print_foreseen(printer: Printer, found: Sequence[Foreseen]) -> None:
 
 
 def foresee(sight: Sight, document: Document) -> Foreseen:
-    """The rollout of the document's NodeWright on what `sight` sees."""
+    """Plan the whole rollout of the document's NodeWright. This modifies the stores in `sight`."""
     before = sight.cr(document.name)
     sight.hooks_allow = True
     imagine(sight, document)
@@ -277,7 +278,7 @@ def _reach_opening(sight: Sight, outcomes: Mapping[str, NodeOutcome], found: For
 
 
 def _waits(outcome: NodeOutcome) -> bool:
-    """Whether a picked node is held by something that the operator cannot resolve."""
+    """Whether a node in the batch is blocked by something that the operator cannot resolve."""
     if outcome.reason is not None and outcome.reason.code in (Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN):
         return True
     return outcome.status.value in ("blocked", "erroring", "paused", "disabled")
@@ -302,7 +303,7 @@ def imagine(sight: Sight, document: Document) -> None:
 
 
 def _complete(sight: Sight, cr: CR, name: str, its: Pick, number: int, more: Mapping[str, str]) -> None:
-    """Complete the node in the local stores: its packages, Jobs and pick are finished and its cordon is gone.
+    """Mark the node complete in the local stores: finish its packages and its pick, and remove its Jobs and cordon.
 
     The entries have no `run`, like those of older versions, so their configuration is not compared with what is mounted
     (CON-10).
@@ -404,7 +405,7 @@ def _packages(spec: NodeWrightSpec, steps: Mapping[Step, Sequence[str]]) -> list
 
 
 def _interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict[str, Any]]:
-    """One interrupt a node for each group of packages that are runnable together and have one to run (INT-10)."""
+    """Return the interrupts that each node would run. Packages that can run together share one (INT-10)."""
     interrupted = {step.package for step in steps if any(stage.endswith("interrupt") for stage in step.stages)}
     levels: dict[str, int] = {}
     groups: dict[int, list[str]] = {}
@@ -443,20 +444,19 @@ def _show(printer: Printer, found: Foreseen) -> None:
     line = printer.line
     worked_on = sum(len(nodes) for nodes in found.batches.values())
     batches = "1 batch" if len(found.batches) == 1 else f"{len(found.batches)} batches"
-    line(f"{found.name} ({found.change}): {counted(worked_on, 'node')} in {batches}, {found.already} complete already")
+    line(f"{found.name} ({found.change}): {counted(worked_on, 'node')} in {batches}, {found.already} already complete")
     for package in found.packages:
         after = "".join(f", after {name}" for name in package["dependsOn"])
         line(f"  {package['package']} {package['version']}: {' → '.join(package['stages']) or 'nothing to run'}{after}")
     for interrupt in found.interrupts:
         joined = "of" if interrupt["type"] == "service" else "and restart of"
         services = f" {joined} {', '.join(interrupt['services'])}" if interrupt["services"] else ""
-        line(
-            f"  one {interrupt['type']}{services} a node for {', '.join(interrupt['packages'])}: it is cordoned and drained first"
-        )
+        kind = "service restart" if interrupt["type"] == "service" else interrupt["type"]
+        packages = ", ".join(interrupt["packages"])
+        line(f"  one {kind}{services} per node for {packages}; the node is cordoned and drained first")
     for name, changed in found.config.items():
-        line(
-            f"  configMap of {name}: the change of {', '.join(changed)} lands once every node has completed the package"
-        )
+        files = ", ".join(changed)
+        line(f"  configMap of {name}: the change to {files} is applied after every node has completed the package")
     if found.pacing is Pacing.ROLLING:
         line("  pacing is Rolling: without a strategy, the next node starts as soon as the budget has a free place")
     if found.pre_pulls:
@@ -464,7 +464,7 @@ def _show(printer: Printer, found: Foreseen) -> None:
     if found.health:
         line(f"  {found.health}")
     for batch in found.approvals:
-        line(f"  waits after batch {batch} for: kubectl nodewright approve {found.name}")
+        line(f"  waits for approval after batch {batch}: kubectl nodewright approve {found.name}")
     if found.hooks:
         line(f"  {not_called(found.hooks)}")
     table, most = Table(_BATCHES), None if printer.flags.output is Output.WIDE else SHOWN
@@ -475,8 +475,9 @@ def _show(printer: Printer, found: Foreseen) -> None:
     if found.batches:
         printer.table(table, empty="")
     for reason in dict.fromkeys(found.held.values()):
-        line(f"  not {shortened([name for name, why in found.held.items() if why == reason], most)}: {reason}")
+        nodes = [name for name, why in found.held.items() if why == reason]
+        line(f"  cannot start {shortened(nodes, most)}: {reason}")
     if not (worked_on or found.already or found.held):
-        line("  no node matches its nodeSelectors: kubectl get nodes --show-labels")
+        line("  no node matches its nodeSelectors; check the labels with: kubectl get nodes --show-labels")
     if found.later:
         line(f"  … and {counted(found.later, 'node')} in later batches, which were not planned")

@@ -97,7 +97,7 @@ async def _pods(session: Session, nodes: MadeNodes) -> MadePods:
 
 
 def _text(kind: str, raws: Sequence[msgspec.Raw], **more: Sequence[msgspec.Raw]) -> str:
-    """As `kubectl get -o json` prints it: the items of a list do not say their kind."""
+    """Format the objects like `kubectl get -o json`. This adds `kind`, which the API omits from list items."""
     items = [{"kind": name, **json.loads(bytes(raw))} for name, each in {kind: raws, **more}.items() for raw in each]
     return json.dumps({"items": items})
 
@@ -125,7 +125,7 @@ async def _others(
             if mine is not None:
                 _keep_annotations(mine, metadata.get("annotations") or {})
             elif metadata.get("deletionTimestamp"):
-                session.printer.note(f"{kind} {metadata['name']} is being deleted: it is left out")
+                session.printer.note(f"{kind} {metadata['name']} is being deleted, so it is not simulated")
             else:
                 found += _document(session, kind, item)
     return found
@@ -143,6 +143,6 @@ def _document(session: Session, kind: str, item: Mapping[str, Any]) -> list[Docu
     try:
         check_documents(documents)
     except ManifestError as error:
-        session.printer.note(f"left out: {error}")
+        session.printer.note(f"not simulated: {error}")
         return []
     return documents

@@ -40,7 +40,7 @@ async def is_admitted(session: Session, sight: Sight, document: Document) -> boo
     if not answer.allowed:
         faults = [(each.field, f"{each.field}: {each.message}") for each in answer.causes] or [("", answer.message)]
         for path, fault in faults:
-            session.printer.error(document.told(path, f"admission would refuse it: {fault}"))
+            session.printer.error(document.told(path, f"admission would reject it: {fault}"))
     return answer.allowed
 
 

@@ -263,7 +263,7 @@ def a_changed_configuration_waits_for_a_job_of_another_node() -> Shown:
 
 
 @state(
-    "Due", "apply of kernel starts now", "the operator", "kubectl nodewright node status n1 --nodewright tuning -o wide"
+    "Due", "starting apply of kernel", "the operator", "kubectl nodewright node status n1 --nodewright tuning -o wide"
 )
 def nothing_holds_it() -> Shown:
     world = Shown("n1")
@@ -272,7 +272,7 @@ def nothing_holds_it() -> Shown:
 
 
 @state(
-    "Due", "apply of kernel starts now", "the operator", "kubectl nodewright node status n1 --nodewright tuning -o wide"
+    "Due", "starting apply of kernel", "the operator", "kubectl nodewright node status n1 --nodewright tuning -o wide"
 )
 def nothing_holds_it_nor_the_package_that_another_waits_for() -> Shown:
     """LIF-7: not `Dependency`, which is no reason for the node"""

@@ -46,12 +46,12 @@ async def test_what_changed_meanwhile_is_read_again_and_written() -> None:
 
 
 async def test_what_changes_each_time_is_given_up_in_words() -> None:
-    with pytest.raises(CommandFailed, match="keeps changing under our hands; nothing was written"):
+    with pytest.raises(CommandFailed, match="keeps being modified, so nothing was written"):
         await write(Busy(99, Conflict))
 
 
 async def test_a_change_that_the_server_does_not_want_is_not_tried_for_long() -> None:
     busy = Busy(99, Invalid)
-    with pytest.raises(CommandFailed, match="refuses the change: it is refused"):
+    with pytest.raises(CommandFailed, match="rejected the change: it is refused"):
         await write(busy)
     assert 99 - busy.left == 2

@@ -109,7 +109,7 @@ def test_a_deletion_under_way_is_told(fleet: World, command: str) -> None:
 def test_what_admission_would_refuse_is_told(fleet: World) -> None:
     told = fleet.run("diff -f -", stdin=manifest(tuning={"version": "x", "image": IMAGE}))
     assert told.code == 1
-    assert "admission would refuse it" in told.err
+    assert "admission would reject it" in told.err
 
 
 def test_what_admission_would_refuse_on_this_cluster_is_told_too(fleet: World) -> None:
@@ -118,7 +118,7 @@ def test_what_admission_would_refuse_on_this_cluster_is_told_too(fleet: World) -
     fleet.patch("/apis/nodewright.nvidia.com/v1alpha1/nodewrights/demo", {"spec": {"packages": {"tuning": removable}}})
     told = fleet.run("diff -f -", stdin=manifest(drivers={"version": "5.0.0", "image": "ghcr.io/x/drivers"}))
     assert (told.code, told.out) == (1, "")
-    assert "admission would refuse it: spec.packages[tuning]: cannot be removed" in told.err
+    assert "admission would reject it: spec.packages[tuning]: cannot be removed" in told.err
 
 
 TUNING = {"tuning": {"version": "1.0.0", "image": IMAGE}}

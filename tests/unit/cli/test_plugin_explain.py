@@ -89,7 +89,7 @@ def test_each_thing_that_holds_a_node_is_told_with_the_way_out(
     assert found["since"]
     one = demo.run("explain demo gpu-0")
     assert one.out.startswith("gpu-0: ")
-    assert f"Type:        {command}" in one.out
+    assert f"Run:           {command}" in one.out
 
 
 @pytest.mark.parametrize(("order", "code"), [("pause", "Paused"), ("disable", "Disabled")])
@@ -147,7 +147,7 @@ def test_an_operator_that_never_came_up_or_just_died_is_noticed(
     world.cr(interruptionBudget={"count": 1})
     world.node("gpu-0")
     found = reasons(world)["gpu-0"]
-    assert (found["reason"], found["releasedBy"]) == ("NoOperator", "start the operator")
+    assert (found["reason"], found["releasedBy"]) == ("NoOperator", "you start the operator")
     assert "Lease nodewright-operator in nodewright" in found["why"]
 
 
@@ -189,7 +189,7 @@ def test_a_terminal_too_narrow_for_the_table_has_the_nodes_by_reason_and_command
     for number in range(30):
         demo.node(f"gpu-{number:02}")
     table = demo.run("explain demo").out
-    assert "RELEASED-BY" in table
+    assert "UNBLOCKS-WHEN" in table
     monkeypatch.setattr(output, "terminal_width", lambda: 200)
     assert ageless(demo.run("explain demo").out) == ageless(table)
     monkeypatch.setattr(output, "terminal_width", lambda: 60)
@@ -211,7 +211,7 @@ def test_many_nodes_are_grouped_by_reason(demo: World) -> None:
     for number in range(60):
         demo.node(f"gpu-{number:02}")
     shown = demo.run("explain demo").out.splitlines()
-    assert shown[1].split() == ["NODES", "REASON", "WHY", "RELEASED-BY", "FOR-EXAMPLE"]
+    assert shown[1].split() == ["NODES", "REASON", "WHY", "UNBLOCKS-WHEN", "FOR-EXAMPLE"]
     assert [line.split()[:2] for line in shown[2:]] == [["59", "BatchFull"], ["1", "Due"]]
     assert len(demo.run("explain demo -o wide").out.splitlines()) == 62
     groups = demo.run("explain demo -o json").json["groups"]
@@ -261,7 +261,7 @@ def test_a_nodewright_in_deletion_says_what_it_waits_for(demo: World) -> None:
     demo.node("gpu-0", nodeState_demo=DONE, status_demo="complete")
     demo.ask("DELETE", f"/apis/{keys.API_VERSION}/nodewrights/demo")
     assert reasons(demo)["gpu-0"]["reason"] == "Deletion"
-    assert "deleting, 1 node still to be given back" in demo.run("explain demo").out
+    assert "deleting, 1 node left to clean up" in demo.run("explain demo").out
 
 
 @pytest.mark.parametrize("seconds_ago", [None, 20, 3600])
@@ -277,7 +277,7 @@ def test_a_deletion_that_no_operator_carries_out_says_so(
     world.node("gpu-0", nodeState_demo=DONE, status_demo="complete")
     world.ask("DELETE", f"/apis/{keys.API_VERSION}/nodewrights/demo")
     found = reasons(world)["gpu-0"]
-    assert (found["reason"], found["releasedBy"]) == ("NoOperator", "start the operator")
+    assert (found["reason"], found["releasedBy"]) == ("NoOperator", "you start the operator")
     assert found["command"] == f"kubectl -n {NAMESPACE} get pods,leases"
 
 
@@ -295,8 +295,8 @@ def test_a_nodewright_in_deletion_that_no_node_has_any_more_says_so(demo: World)
     demo.cr(status=published())
     demo.node("gpu-0")
     demo.ask("DELETE", f"/apis/{keys.API_VERSION}/nodewrights/demo")
-    assert demo.run("explain demo").out.strip() == "demo: deleting, every node is given back"
-    assert demo.run("explain demo gpu-0").out.strip() == "gpu-0: given back for NodeWright demo"
+    assert demo.run("explain demo").out.strip() == "demo: deleting, all nodes are cleaned up"
+    assert demo.run("explain demo gpu-0").out.strip() == "gpu-0: cleaned up for NodeWright demo"
 
 
 @pytest.mark.parametrize(
@@ -391,7 +391,7 @@ def test_who_may_not_see_what_it_depends_on_is_told_so(demo: World, hidden: str)
     for line in ("explain demo", "explain demo gpu-0", "report demo --to -"):
         told = demo.run(line)
         assert (told.code, told.out) == (1, "")
-        assert told.err.startswith(f"error: you may not do that: {hidden} is forbidden"), told.err
+        assert told.err.startswith(f"error: permission denied: {hidden} is forbidden"), told.err
         assert "nodewright-view" in told.err
 
 
@@ -402,4 +402,4 @@ def test_who_sees_no_pods_is_told_what_the_answer_lacks(demo: World) -> None:
     demo.forbidden = {"pods"}
     told = demo.run("explain demo")
     assert (told.code, "gpu-0" in told.out) == (0, True)
-    assert "pods are not seen" in told.err
+    assert "cannot list pods" in told.err

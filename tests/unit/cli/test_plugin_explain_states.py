@@ -74,7 +74,7 @@ def held_by(world: Shown, node: str = "n1") -> Held:
 
 def test_a_full_batch_names_the_nodes_that_it_waits_for() -> None:
     """CLI-10: what holds one of them holds all behind it, also where its compartment is one of many."""
-    assert held_by(the_batch_is_full()).release == "its members reach an outcome: n0"
+    assert held_by(the_batch_is_full()).release == "the nodes in the batch finish: n0"
     world = Shown("n0", "n1", "n2", "n3")
     for node in ("n2", "n3"):
         world.label(node, pool="a")
@@ -84,8 +84,8 @@ def test_a_full_batch_names_the_nodes_that_it_waits_for() -> None:
     )
     world.cr(packages=KERNEL, deploymentPolicy="policy")
     world.settle()
-    assert held_by(world, "n1").release == "its members reach an outcome: n0"
-    assert held_by(world, "n3").release == "its members reach an outcome: n2"
+    assert held_by(world, "n1").release == "the nodes in the batch finish: n0"
+    assert held_by(world, "n3").release == "the nodes in the batch finish: n2"
 
 
 RERUN: Final = "kubectl nodewright package rerun kernel --nodewright tuning --node"
@@ -189,7 +189,7 @@ def test_what_only_the_operator_ends_is_about_the_operator(make: Callable[[], Sh
     """CLI-10: with none at work nothing moves, and what it was refused is why"""
     world = make()
     (held,) = [each for each in world.explained(silent="no operator holds the Lease").held if each.node == "n1"]
-    assert (held.code, held.text, held.release) == ("NoOperator", "no operator holds the Lease", "start the operator")
+    assert (held.code, held.text, held.release) == ("NoOperator", "no operator holds the Lease", "you start the operator")
     refused = Reason(Code.WRITE_FAILED, "denied by policy", "mend it", world.now)
     (held,) = [each for each in world.explained(told=Told({"n1": refused})).held if each.node == "n1"]
     assert (held.code, held.text) == ("WriteFailed", "denied by policy")

@@ -66,7 +66,7 @@ def test_a_nodewright_that_is_not_there_is_named(world: World) -> None:
     """CLI-1: one sentence with the object and the way out, exit code 1"""
     missing = world.run("pause demmo -y")
     assert missing.code == 1
-    assert missing.err == 'error: NodeWright "demmo" not found; "kubectl get nodewrights" lists those there are\n'
+    assert missing.err == 'error: NodeWright "demmo" not found; list them with "kubectl get nodewrights"\n'
 
 
 @pytest.mark.parametrize("line", ["pause .. -y", "explain .", "package status a --nodewright ..", "dp reset .. -y"])
@@ -115,7 +115,7 @@ def test_wrong_usage_is_exit_code_2(world: World, line: str) -> None:
 
 @pytest.mark.parametrize(
     ("sent", "said"),
-    [(None, "no answer says whether it was written"), (False, "cannot reach the cluster")],
+    [(None, "the write may have been applied"), (False, "cannot reach the cluster")],
 )
 def test_a_write_whose_answer_is_lost_is_told_as_open(world: World, sent: bool | None, said: str) -> None:
     """CLI-1: `cannot reach the cluster` read as if nothing had been written."""

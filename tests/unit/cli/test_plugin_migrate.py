@@ -316,7 +316,7 @@ def test_node_state_is_not_edited_before_it_was_taken_over(world: World, order: 
     mirrored(world, adopted=False)
     done = world.run(f"{order} -y")
     assert (done.code, done.out, world.writes) == (1, "", [])
-    assert "not taken over from the old operator yet" in done.err
+    assert "not been taken over from the old operator yet" in done.err
 
 
 def test_check_names_the_old_pods_that_a_takeover_would_wait_for(world: World) -> None:

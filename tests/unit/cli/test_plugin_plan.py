@@ -113,7 +113,7 @@ def test_what_admission_would_say_is_told_with_its_line(planner: Planner) -> Non
     """CLI-11, exit code 1"""
     refused = planner.text(packages={"tuning": {"version": "v1", "image": "ghcr.io/x/tuning"}})
     assert refused.code == 1
-    assert "admission would refuse it" in refused.err
+    assert "admission would reject it" in refused.err
     assert "spec.packages[tuning].version" in refused.err
 
 
@@ -136,7 +136,7 @@ def test_what_admission_would_say_of_it_on_this_cluster_is_told_too(planner: Pla
     for fault, spec in refusals.items():
         refused = planner.text(**spec)
         assert (refused.code, refused.out) == (1, "")
-        assert f"admission would refuse it: {fault}" in refused.err
+        assert f"admission would reject it: {fault}" in refused.err
     warned = planner.text(autoTaintNewNodes=True)
     assert warned.code == 0
     assert "admission would warn: spec.autoTaintNewNodes" in warned.err
@@ -179,9 +179,9 @@ def test_the_services_of_a_weaker_interrupt_are_shown(planner: Planner) -> None:
 def test_it_reads_well_and_writes_nothing(planner: Planner) -> None:
     shown = planner.text(interruptionBudget={"count": 3}, packages={"tuning": REBOOT})
     lines = shown.out.splitlines()
-    assert lines[0] == "demo (new): 5 nodes in 2 batches, 0 complete already"
+    assert lines[0] == "demo (new): 5 nodes in 2 batches, 0 already complete"
     assert lines[1] == "  tuning 1.0.0: apply → config → interrupt → post-interrupt"
-    assert lines[2] == "  one reboot a node for tuning: it is cordoned and drained first"
+    assert lines[2] == "  one reboot per node for tuning; the node is cordoned and drained first"
     assert planner.world.writes == []
     assert planner.world.run("plan").code == 2
 
@@ -189,7 +189,7 @@ def test_it_reads_well_and_writes_nothing(planner: Planner) -> None:
 def test_a_manifest_that_selects_no_node_says_so(planner: Planner) -> None:
     """CLI-11: `nothing to run` alone read as if all were done."""
     shown = planner.text(nodeSelectors={"matchLabels": {"pool": "nobody"}}).out
-    assert "no node matches its nodeSelectors: kubectl get nodes --show-labels" in shown
+    assert "no node matches its nodeSelectors; check the labels with: kubectl get nodes --show-labels" in shown
     assert "no node matches" not in planner.text().out
 
 
@@ -209,8 +209,8 @@ def test_nodes_that_are_left_out_for_the_same_reason_have_one_line(planner: Plan
     for number in range(5, 9):
         planner.world.node(f"gpu-{number}")
     planner.world.run("node ignore gpu-.")
-    (told,) = [line for line in planner.text().out.splitlines() if line.startswith("  not ")]
-    assert told.startswith("  not gpu-0, gpu-1, gpu-2, gpu-3, gpu-4, gpu-5 and 3 more: Ignored: ")
+    (told,) = [line for line in planner.text().out.splitlines() if line.startswith("  cannot start ")]
+    assert told.startswith("  cannot start gpu-0, gpu-1, gpu-2, gpu-3, gpu-4, gpu-5 and 3 more: Ignored: ")
 
 
 def test_names_go_on_below_each_other_where_the_terminal_ends(
@@ -378,4 +378,4 @@ def test_the_same_nodewright_twice_is_refused(planner: Planner) -> None:
     planner.file.write_text(planner.file.read_text() + "---\n" + planner.file.read_text())
     told = planner.world.run(f"plan -f {planner.file}")
     assert (told.code, told.out) == (1, "")
-    assert "NodeWright demo: it is there twice" in told.err
+    assert "NodeWright demo: the object is defined twice" in told.err

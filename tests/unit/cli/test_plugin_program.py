@@ -311,7 +311,7 @@ def test_version_says_when_the_operator_is_not_in_the_namespace_that_was_said(wo
         }
     )
     told = world.run("-n opps version")
-    assert "no Deployment of the operator in namespace opps; without -n" in told.err
+    assert "no operator Deployment found in namespace opps; omit -n" in told.err
     for line in ("-n ops version", "version"):
         told = world.run(line)
         assert ("operator: 1.9.0 (namespace ops)" in told.out, told.err) == (True, "")
@@ -438,19 +438,19 @@ def test_a_refusal_says_who_may() -> None:
     from nodewright.cli.cluster.session import explained
 
     said = explained(Forbidden(status=403, reason="Forbidden", message='nodes "gpu-0" is forbidden: no'))
-    assert said.startswith("you may not do that: nodes")
+    assert said.startswith("permission denied: nodes")
     assert "nodewright-admin" in said
 
 
 @pytest.mark.parametrize(
     ("status", "reason", "message", "said"),
     [
-        (503, "ServiceUnavailable", "etcd is away", "GET /api/v1/nodes: 503: etcd is away; `kubectl get --raw"),
-        (502, "", "<html><body>Bad gateway</body></html>", "GET /api/v1/nodes: 502; `kubectl get --raw"),
-        (429, "TooManyRequests", "too many requests", "GET /api/v1/nodes: 429: too many requests; `kubectl get --raw"),
-        (410, "Expired", "too old", "GET /api/v1/nodes: 410: too old; `kubectl get --raw"),
-        (400, "", "Client sent an HTTP request to an HTTPS server.\n", "HTTPS server; look at --kubeconfig"),
-        (500, "InternalError", 'failed calling webhook "x": no endpoints', "answered by its operator: look whether"),
+        (503, "ServiceUnavailable", "etcd is away", "GET /api/v1/nodes: 503: etcd is away; check its health with `kubectl"),
+        (502, "", "<html><body>Bad gateway</body></html>", "GET /api/v1/nodes: 502; check its health with `kubectl"),
+        (429, "TooManyRequests", "too many requests", "GET /api/v1/nodes: 429: too many requests; check its health with `kubectl"),
+        (410, "Expired", "too old", "GET /api/v1/nodes: 410: too old; check its health with `kubectl"),
+        (400, "", "Client sent an HTTP request to an HTTPS server.\n", "HTTPS server; check --kubeconfig"),
+        (500, "InternalError", 'failed calling webhook "x": no endpoints', "check that the NodeWright operator is running"),
     ],
 )
 def test_a_server_that_does_not_answer_as_it_should_is_told_with_a_way_out(

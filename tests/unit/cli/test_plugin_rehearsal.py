@@ -72,7 +72,7 @@ def test_the_plan_comes_first_then_the_times_and_nothing_is_written(rehearsal: R
     played = rehearsal.play(interruptionBudget={"count": 2})
     assert played.code == 0
     lines = played.out.splitlines()
-    assert lines[0] == "demo (new): 4 nodes in 2 batches, 0 complete already"
+    assert lines[0] == "demo (new): 4 nodes in 2 batches, 0 already complete"
     assert lines[-1].startswith("Every node is complete: ")
     assert " simulated, seed " in lines[-1]
     assert rehearsal.world.writes == []
@@ -200,5 +200,5 @@ def test_what_admission_would_refuse_is_not_played(rehearsal: Rehearsal) -> None
     """CLI-11, exit code 1"""
     played = rehearsal.play(packages={"tuning": {**PACKAGE, "version": "v1"}})
     assert played.code == 1
-    assert "admission would refuse it" in played.err
+    assert "admission would reject it" in played.err
     assert played.out == ""

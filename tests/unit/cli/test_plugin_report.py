@@ -113,7 +113,7 @@ def test_what_is_not_kept_any_more_is_said(rollout: World) -> None:
     """CLI-12a, JOB-7: middle attempts, Jobs past their TTL, nodes that are gone."""
     job(rollout, "gpu-1", "apply", pods=2, failed=4, active=1)
     assert drawn(rollout.run(f"report {CR} --to -"))["notes"] == [
-        "3 failed attempts counted but not drawn: a stage keeps its first and its latest pod",
+        "3 failed attempts counted but not drawn: only a stage's first and latest pods are kept",
         "the stages of 1 complete node are not drawn: their Jobs were deleted",
     ]
 
@@ -144,7 +144,7 @@ def test_the_file_is_named_after_the_nodewright_and_nothing_is_written_to_the_cl
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("report nobody", 'error: NodeWright "nobody" not found; "kubectl get nodewrights" lists those there are\n'),
+        ("report nobody", 'error: NodeWright "nobody" not found; list them with "kubectl get nodewrights"\n'),
         (f"report {CR} --to /dev/null/x.html", "error: /dev/null/x.html: cannot be written: Not a directory\n"),
     ],
 )

@@ -43,8 +43,8 @@ def pace(*samples: tuple[float, int]) -> Pace:
 def test_a_picture_has_bars_batches_failing_nodes_rate_and_time_left() -> None:
     """CLI-12"""
     lines = watching.screen(view(STATUS), pace((0, 1), (10, 3), (70, 9)), width=120)
-    assert lines[0] == "demo: in_progress, 9/20 nodes complete, 6.0 nodes a minute"
-    assert "[###########-------------------] 7/18  batch 3, 4 of 5 at work, 1 failed, STOPPED" in lines[1]
+    assert lines[0] == "demo: in_progress, 9/20 nodes complete, 6.0 nodes per minute"
+    assert "[###########-------------------] 7/18  batch 3, 4 of 5 in progress, 1 failed, STOPPED" in lines[1]
     assert re.fullmatch(r"  canary +\[#{30}]  2/2  complete after batch 2", lines[2])
     assert lines[3] == "  1 erroring: gpu-2"
 
@@ -53,7 +53,7 @@ def test_a_strategys_batch_may_be_larger_than_the_budget() -> None:
     """ROL-7, CLI-12: the budget is only reported then"""
     canary = {"matched": 9, "ceiling": 1, "inProgress": 5, "batchState": {"currentBatch": 1}}
     lines = watching.screen(view(STATUS | {"compartmentStatuses": {"canary": canary}}), Pace(), width=120)
-    assert lines[1].endswith("0/9  batch 1, 5 at work")
+    assert lines[1].endswith("0/9  batch 1, 5 in progress")
 
 
 def test_no_time_is_left_to_tell_while_a_person_has_to_do_something_first() -> None:
@@ -61,7 +61,7 @@ def test_no_time_is_left_to_tell_while_a_person_has_to_do_something_first() -> N
     seen = pace((0, 1), (10, 3), (70, 9))
     going = STATUS | {"compartmentStatuses": {}}
     stalled = going | {"conditions": [{"type": "Stalled", "status": "True", "message": "rerun the package"}]}
-    begun, rate = "demo: in_progress, 9/20 nodes complete", "6.0 nodes a minute"
+    begun, rate = "demo: in_progress, 9/20 nodes complete", "6.0 nodes per minute"
     assert watching.screen(view(going), seen, width=120)[0] == f"{begun}, {rate}, about 110s left"
     assert watching.screen(view(going), seen, width=70)[:2] == [begun, f"  {rate}, about 110s left"]
     assert watching.screen(view(stalled), seen, width=120)[0] == f"{begun}, {rate}"
@@ -151,7 +151,7 @@ def test_a_rollout_that_is_deleted_meanwhile_is_gone_and_was_not_mistyped(
 
     monkeypatch.setattr(asyncio, "sleep", _only_long(deleted))
     watched = world.run("watch demo")
-    assert (watched.code, watched.err) == (1, "NodeWright demo is gone\n")
+    assert (watched.code, watched.err) == (1, "NodeWright demo was deleted\n")
 
 
 def test_a_connection_that_is_lost_is_told_and_comes_back(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

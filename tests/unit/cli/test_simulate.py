@@ -299,7 +299,7 @@ def test_a_fleet_of_which_no_node_is_selected_is_no_success(manifest: str, tmp_p
     done = simulate(manifest, "--nodes-from", fleet(tmp_path, {"metadata": {"name": "one", "labels": {"pool": "cpu"}}}))
     assert done.returncode == 1
     assert "no node selected" in done.stdout
-    assert "No node is selected: compare nodeSelectors with the nodes' labels" in done.stdout
+    assert "No node is selected: check nodeSelectors against the nodes' labels" in done.stdout
     assert "Every node" not in done.stdout
 
 
