@@ -50,6 +50,7 @@ MOVED = {
     "nodewright.cli.plugin.version": "nodewright.cli.actions.version",
     "nodewright.cli.plugin.watching": "nodewright.cli.output.watch",
     "nodewright.cli.plugin.ways_out": "nodewright.cli.explain.remedies",
+    "nodewright.cli.preview.plan:SHOWN": "nodewright.cli.preview.plan_text:SHOWN",
     "nodewright.cli.simulated_operator": "nodewright.simulator.simulated_operator",
     "nodewright.cli.simulation_run": "nodewright.simulator.simulation_run",
     "nodewright.cli.simulation_text": "nodewright.cli.output.simulation_text",

@@ -15,9 +15,10 @@ from nodewright.cli.cluster.view import Sight
 from nodewright.cli.explain.explain import held_configurations
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Table
+from nodewright.cli.preview.documents import accepted_documents, admitted
 from nodewright.cli.preview.field_changes import FieldChange, field_changes
+from nodewright.cli.preview.local_stores import imagine
 from nodewright.cli.preview.package_steps import Step, steps_of
-from nodewright.cli.preview.plan import accepted_documents, admitted, imagine
 from nodewright.manifests.reader import Document
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code

@@ -20,7 +20,10 @@ from nodewright.cli.failure import INTERRUPTED, CommandFailed
 from nodewright.cli.flags import Flags, Output
 from nodewright.cli.output.printer import Printer
 from nodewright.cli.output.simulation_text import print_summary
-from nodewright.cli.preview import plan as foresight
+from nodewright.cli.preview.documents import accepted_documents
+from nodewright.cli.preview.foreseen import Foreseen
+from nodewright.cli.preview.plan import foresee_all
+from nodewright.cli.preview.plan_text import print_foreseen
 from nodewright.cli.simulate import play_before, start_now
 from nodewright.manifests.reader import Document, ManifestError, check_documents, documents_in
 from nodewright.operator.caches import api_resources as resources
@@ -40,12 +43,12 @@ def show(flags: Flags, files: Sequence[str]) -> None:
         typer.Exit: 1 if admission would reject the file, or one of its NodeWrights would not complete.
     """
     printer = Printer(flags)
-    foreseen: list[foresight.Foreseen] = []
+    foreseen: list[Foreseen] = []
     requests: list[Request] = []
 
     async def read(session: Session) -> int:
-        documents = foresight.accepted_documents(printer, files)
-        found = None if documents is None else await foresight.foresee_all(session, documents)
+        documents = accepted_documents(printer, files)
+        found = None if documents is None else await foresee_all(session, documents)
         if documents is None or found is None:
             return 1
         foreseen.extend(found)
@@ -55,7 +58,7 @@ def show(flags: Flags, files: Sequence[str]) -> None:
     run(flags, read)
     programs = flags.output in _SHOWN
     if not programs:
-        foresight.print_foreseen(printer, foreseen)
+        print_foreseen(printer, foreseen)
     errors = PlainConsole(stderr=True, soft_wrap=True)
     try:
         played, wall = play_before(errors, requests[0], live=errors.is_terminal)

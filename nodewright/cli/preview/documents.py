@@ -1,0 +1,100 @@
+"""Reads the manifests of `plan` and `diff`, and reports what admission would reject or warn about (CLI-11)."""
+
+from collections.abc import Sequence
+
+from nodewright.api import keys
+from nodewright.api.deployment_policy import DeploymentPolicy, parse_policy, parse_policy_spec
+from nodewright.api.maintenance_validation import maintenance_warnings
+from nodewright.api.nodewright import parse_nodewright
+from nodewright.api.warnings import warn_batch_sizes, warn_policy
+from nodewright.cli.cluster.session import Session
+from nodewright.cli.cluster.view import Sight, look
+from nodewright.cli.failure import CommandFailed
+from nodewright.cli.output.printer import Printer
+from nodewright.cli.preview.local_stores import STORES, imagine
+from nodewright.cli.preview.verdict import is_admitted, tell_warning
+from nodewright.manifests.reader import Document, ManifestError, documents_in, faults_of, files_of, read_text
+from nodewright.model.maintenance import read_maintenance
+
+
+def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document] | None:
+    """Read the files' documents. If admission would reject any of them, print why and return None.
+
+    Raises:
+        CommandFailed: a file cannot be read, an object occurs twice, or there is no NodeWright.
+    """
+    try:
+        documents = [document for file in files_of(files) for document in documents_in(*read_text(file))]
+    except ManifestError as error:
+        raise CommandFailed(str(error)) from None
+    refused = False
+    seen: set[tuple[str, str]] = set()
+    for document in documents:
+        faults = faults_of(document)
+        for fault in faults or ():
+            printer.error(document.told(fault.path, f"admission would reject it: {fault}"))
+            refused = True
+        if faults is not None and (document.kind, document.name) in seen:
+            raise CommandFailed(document.told("metadata.name", "the object is defined twice; remove one definition"))
+        seen.add((document.kind, document.name))
+    if refused:
+        return None
+    if not any(document.kind == keys.NODEWRIGHT_KIND for document in documents):
+        raise CommandFailed(f"there is no NodeWright in {', '.join(files)}")
+    return documents
+
+
+async def admitted(session: Session, documents: Sequence[Document]) -> list[tuple[Document, Sight]] | None:
+    """Pair each NodeWright in the documents with the current cluster, to which the other documents are applied.
+
+    If admission would reject one of them on this cluster, print why and return None.
+    """
+    found: list[tuple[Document, Sight]] = []
+    refused = False
+    ours = [document for document in documents if document.kind in STORES]
+    for document in ours:
+        if document.kind == keys.MAINTENANCE_POLICY_KIND:
+            continue
+        if document.kind == keys.DEPLOYMENT_POLICY_KIND:
+            policy = parse_policy(document.fields)
+            for warning in warn_policy(policy.spec) if isinstance(policy, DeploymentPolicy) else ():
+                tell_warning(session, document, str(warning))
+            continue
+        parsed = parse_nodewright(document.fields)
+        sight = await look(session, document.name, None if isinstance(parsed, list) else parsed.spec)
+        there = sight.cr(document.name)
+        if there is not None and there.meta.deletion_timestamp is not None:
+            session.printer.note(
+                f"NodeWright {document.name} is being deleted, so the manifest would have no effect; "
+                "this preview ignores the deletion"
+            )
+        for other in ours:
+            if other is not document:
+                imagine(sight, other)
+        refused |= not await is_admitted(session, sight, document)
+        _warn_of_stored_policy(session, sight, document, ours)
+        if not found:
+            _warn_of_maintenance(session, sight, ours)
+        found.append((document, sight))
+    return None if refused else found
+
+
+def _warn_of_maintenance(session: Session, sight: Sight, given: Sequence[Document]) -> None:
+    """Report what admission would warn about in the given MaintenancePolicies (BUD-15)."""
+    for document in (each for each in given if each.kind == keys.MAINTENANCE_POLICY_KIND):
+        spec = read_maintenance(document.name, document.fields.get("spec")).spec
+        labels = (node.metadata.labels for node in sight.stores.nodes.values())
+        for warning in () if spec is None else maintenance_warnings(spec, labels):
+            tell_warning(session, document, str(warning))
+
+
+def _warn_of_stored_policy(session: Session, sight: Sight, document: Document, given: Sequence[Document]) -> None:
+    """Warn when the NodeWright names a policy of the cluster whose batches can be larger than its budget (SAF-4)."""
+    parsed = parse_nodewright(document.fields)
+    name = None if isinstance(parsed, list) else parsed.spec.deployment_policy
+    if not name or any(each.kind == keys.DEPLOYMENT_POLICY_KIND and each.name == name for each in given):
+        return
+    stored = sight.stores.policies.get(name)
+    spec = parse_policy_spec(stored.spec) if stored is not None else []
+    for warning in () if isinstance(spec, list) else warn_batch_sizes(spec):
+        session.printer.note(document.told("spec.deploymentPolicy", f"warning: DeploymentPolicy {name}: {warning}"))

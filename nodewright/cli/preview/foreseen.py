@@ -1,0 +1,114 @@
+"""The result of `plan`: a rollout's batches, packages, interrupts and configuration changes (CLI-11)."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from nodewright.api.hooks import Hook
+from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.workloads import Pacing
+from nodewright.cli.preview.package_steps import Step
+from nodewright.engine.node.owed import merged
+from nodewright.engine.node.package_order import package_order
+from nodewright.model.reason import Reason
+from nodewright.model.snapshot import CR
+from nodewright.model.times import rfc3339
+
+
+@dataclass(slots=True)
+class Foreseen:
+    """A planned rollout. `batches` maps compartment and batch to nodes, and `held` a node to its reason."""
+
+    name: str
+    change: str
+    packages: list[dict[str, Any]]
+    interrupts: list[dict[str, Any]]
+    config: dict[str, list[str]]
+    already: int = 0
+    batches: dict[tuple[str, int], list[str]] = field(default_factory=dict)
+    held: dict[str, str] = field(default_factory=dict)
+    later: int = 0
+    """Nodes in batches that were not planned."""
+    waits: dict[str, Reason] = field(default_factory=dict)
+    """The nodes that wait for a window or the end of a freeze before their batch, with the first reason."""
+    health: str = ""
+    approvals: list[int] = field(default_factory=list)
+    """The batches after which the rollout would wait for an approval."""
+    hooks: Sequence[Hook] = ()
+    pacing: Pacing = Pacing.BATCHES
+    pre_pulls: bool = False
+
+    def to_fields(self) -> dict[str, Any]:
+        """Return the fields for JSON and YAML output."""
+        batches = [{"compartment": c, "batch": b, "nodes": nodes} for (c, b), nodes in self.batches.items()]
+        worked_on = sum(len(nodes) for nodes in self.batches.values())
+        openings = [reason.until for reason in self.waits.values() if reason.until is not None]
+        return {
+            "nodewright": self.name,
+            "change": self.change,
+            "packages": self.packages,
+            "interrupts": self.interrupts,
+            "configChanges": self.config,
+            "completeAlready": self.already,
+            "nodes": worked_on,
+            "cordonedNodes": worked_on if self.interrupts else 0,
+            "batches": batches,
+            "held": self.held,
+            "approvals": self.approvals,
+            "hooks": [{"name": each.name, "when": each.when, "endpoint": each.endpoint} for each in self.hooks],
+            "pacing": self.pacing.value,
+            "prePullImages": self.pre_pulls,
+            "nextOpening": rfc3339(min(openings)) if openings else None,
+            "whole": not self.later,
+        }
+
+
+def planned_packages(spec: NodeWrightSpec, steps: Mapping[Step, Sequence[str]]) -> list[dict[str, Any]]:
+    """Return the packages in dependency order, each with the stages that most nodes would run."""
+    found = []
+    for name in package_order(spec.packages):
+        package = spec.packages[name]
+        most = max((step for step in steps if step.package == name), key=lambda step: len(steps[step]), default=None)
+        found.append(
+            {
+                "package": name,
+                "version": package.version,
+                "stages": list(most.stages) if most is not None else [],
+                "interrupt": package.interrupt.type.value if package.interrupt is not None else None,
+                "dependsOn": dict(package.depends_on),
+            }
+        )
+    return found
+
+
+def planned_interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict[str, Any]]:
+    """Return the interrupts that each node would run. Packages that can run together share one (INT-10)."""
+    interrupted = {step.package for step in steps if any(stage.endswith("interrupt") for stage in step.stages)}
+    levels: dict[str, int] = {}
+    groups: dict[int, list[str]] = {}
+    for name in package_order(spec.packages):
+        package = spec.packages[name]
+        before = [
+            levels[dependency] + (spec.packages[dependency].interrupt is not None)
+            for dependency in package.depends_on
+            if dependency in levels
+        ]
+        levels[name] = max(before, default=0)
+        if name in interrupted:
+            groups.setdefault(levels[name], []).append(name)
+    found = []
+    for _, names in sorted(groups.items()):
+        _, interrupt = merged((name, own) for name in names if (own := spec.packages[name].interrupt) is not None)
+        found.append({"type": interrupt.type.value, "services": list(interrupt.services), "packages": sorted(names)})
+    return found
+
+
+def config_changes(before: CR | None, spec: NodeWrightSpec) -> dict[str, list[str]]:
+    """Return the changed keys of packages that keep their version. They wait until every node is complete (CHG-1)."""
+    changed: dict[str, list[str]] = {}
+    for name, package in spec.packages.items():
+        old = before.spec.packages.get(name) if before is not None and before.spec is not None else None
+        if old is not None and old.version == package.version and old.config_map != package.config_map:
+            every = {*old.config_map, *package.config_map}
+            changed[name] = sorted(k for k in every if old.config_map.get(k) != package.config_map.get(k))
+    return changed
