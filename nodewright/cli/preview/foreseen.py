@@ -37,6 +37,10 @@ class Foreseen:
     hooks: Sequence[Hook] = ()
     pacing: Pacing = Pacing.BATCHES
     pre_pulls: bool = False
+    started: dict[str, int] = field(default_factory=dict)
+    """The planned reconcile that starts each node. With `Rolling`, one batch can span several."""
+    together: frozenset[str] = frozenset()
+    """The nodes that a MaintenancePolicy with `topology.together` selects."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""

@@ -65,6 +65,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
     found.health = health.described(cr.spec.health)
     found.hooks = cr.spec.hooks
     found.pacing, found.pre_pulls = cr.spec.pacing, cr.spec.pre_pull_images
+    found.together = _together(sight)
     if found.pre_pulls:  # assume that every pull succeeds; the batches are then those without pulls
         spec = {**document.fields["spec"], "prePullImages": False}
         imagine(sight, replace(document, fields={**document.fields, "spec": spec}))
@@ -84,6 +85,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         picked = {n: p for n, o in outcomes.items() if (p := o.plan.pick) is not None and not p.over and not _waits(o)}
         for name, its in sorted(picked.items()):
             found.batches.setdefault((its.compartment, its.batch), []).append(name)
+            found.started[name] = number
             complete_node(sight, cr, name, its, number, health.passed(cr, plan))
         moves = publish_status(sight, cr, status, number) or bool(picked)
         moves = moves or health.approve(sight, cr, plan, found.approvals)
@@ -102,6 +104,13 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         else:
             found.held[name] = f"{reason.code.value}: {reason.text}" if reason is not None else outcome.status.value
     return found
+
+
+def _together(sight: Sight) -> frozenset[str]:
+    """Return the nodes that start with their whole domain (BUD-6)."""
+    policies = [p for p in sight.catalog.maintenance() if p.spec and p.spec.topology and p.spec.topology.together]
+    nodes = sight.stores.nodes.values()
+    return frozenset(node.name for node in nodes if any(each.selects(node.metadata.labels) for each in policies))
 
 
 def _reach_opening(sight: Sight, outcomes: Mapping[str, NodeOutcome], found: Foreseen) -> bool:

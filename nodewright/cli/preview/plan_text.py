@@ -1,7 +1,9 @@
 """Prints the result of `plan` (CLI-11)."""
 
-from collections.abc import Sequence
-from typing import Final
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple
 
 from nodewright.api.hooks import not_called
 from nodewright.api.workloads import Pacing
@@ -12,6 +14,14 @@ from nodewright.words import counted, shortened
 
 SHOWN: Final = 6
 _BATCHES: Final = (Column("COMPARTMENT"), Column("BATCH"), Column("NODES"), Column("NAMES"))
+
+
+class _Row(NamedTuple):
+    """A batch as it would run. `batch` is None for nodes that start whenever the budget has a free place."""
+
+    compartment: str
+    batch: int | None
+    nodes: Sequence[str]
 
 
 def print_foreseen(printer: Printer, found: Sequence[Foreseen]) -> None:
@@ -29,8 +39,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
         return
     line = printer.line
     worked_on = sum(len(nodes) for nodes in found.batches.values())
-    batches = "1 batch" if len(found.batches) == 1 else f"{len(found.batches)} batches"
-    line(f"{found.name} ({found.change}): {counted(worked_on, 'node')} in {batches}, {found.already} already complete")
+    rows = list(_rows(found))
+    line(f"{found.name} ({found.change}): {counted(worked_on, 'node')}{_pace(rows)}, {found.already} already complete")
     for package in found.packages:
         after = "".join(f", after {name}" for name in package["dependsOn"])
         line(f"  {package['package']} {package['version']}: {' → '.join(package['stages']) or 'nothing to run'}{after}")
@@ -43,8 +53,10 @@ def _show(printer: Printer, found: Foreseen) -> None:
     for name, changed in found.config.items():
         files = ", ".join(changed)
         line(f"  configMap of {name}: the change to {files} is applied after every node has completed the package")
-    if found.pacing is Pacing.ROLLING:
+    if found.pacing is Pacing.ROLLING and found.started.keys() - found.together:
         line("  pacing is Rolling: without a strategy, the next node starts as soon as the budget has a free place")
+    if found.pacing is Pacing.ROLLING and found.started.keys() & found.together:
+        line("  pacing: Rolling does not apply under topology.together; status counts these batches as one")
     if found.pre_pulls:
         line("  images are pulled to each node before it starts; this plan assumes that the pulls succeed")
     if found.health:
@@ -56,8 +68,9 @@ def _show(printer: Printer, found: Foreseen) -> None:
     table, most = Table(_BATCHES), None if printer.flags.output is Output.WIDE else SHOWN
     for text in dict.fromkeys(reason.text for reason in found.waits.values()):
         line(f"  {shortened([name for name, why in found.waits.items() if why.text == text], most)}: {text}")
-    for (compartment, batch), nodes in found.batches.items():
-        table.add((compartment, batch, len(nodes), shortened(nodes, most)), {}, f"node/{nodes[0]}")
+    for row in rows:
+        batch = "rolling" if row.batch is None else row.batch
+        table.add((row.compartment, batch, len(row.nodes), shortened(row.nodes, most)), {}, f"node/{row.nodes[0]}")
     if found.batches:
         printer.table(table, empty="")
     for reason in dict.fromkeys(found.held.values()):
@@ -67,3 +80,25 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line("  no node matches its nodeSelectors; check the labels with: kubectl get nodes --show-labels")
     if found.later:
         line(f"  … and {counted(found.later, 'node')} in later batches, which were not planned")
+
+
+def _rows(found: Foreseen) -> Iterator[_Row]:
+    """Yield the batches as they would run. Status records a `Rolling` compartment as a single batch (WRK-1)."""
+    added: Counter[str] = Counter()
+    for (compartment, batch), nodes in found.batches.items():
+        first = batch + added[compartment]
+        groups = [list(group) for _, group in groupby(nodes, key=found.started.get)]
+        if found.pacing is not Pacing.ROLLING or len(groups) == 1:
+            yield _Row(compartment, first, nodes)
+        elif found.together.issuperset(nodes):
+            yield from (_Row(compartment, number, group) for number, group in enumerate(groups, first))
+            added[compartment] += len(groups) - 1
+        else:
+            yield _Row(compartment, None, nodes)
+
+
+def _pace(rows: Sequence[_Row]) -> str:
+    """Return ` in 3 batches`, `, rolling`, or both."""
+    count = sum(row.batch is not None for row in rows)
+    batches = " in 1 batch" if count == 1 else f" in {count} batches"
+    return batches if count == len(rows) else f"{batches if count else ''}, rolling"
