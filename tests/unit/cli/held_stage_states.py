@@ -212,7 +212,7 @@ def mirror(world: Shown) -> None:
     world.order(**{keys.MIRRORED_FROM.removeprefix(keys.PREFIX): CR_NAME})
 
 
-@state("Adoption", "being taken over from the old operator", "have been copied", "kubectl describe nodewright tuning")
+@state("Adoption", "adopting its nodes from the old operator", "is copied", "kubectl describe nodewright tuning")
 def its_nodes_are_taken_over() -> Shown:
     world = nothing_holds_it()
     mirror(world)

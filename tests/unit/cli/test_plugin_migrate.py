@@ -95,7 +95,7 @@ def test_check_has_a_way_out_for_a_name_that_no_nodewright_can_have(world: World
     done = world.run("migrate check")
     assert done.code == 1
     assert "longer than 50 characters" in done.out
-    assert "create one of a shorter name" in done.out
+    assert "Create a paused one with a shorter name" in done.out
 
 
 def test_status_tells_how_far_each_mirror_is(world: World) -> None:
@@ -334,7 +334,7 @@ def test_check_names_the_old_pods_that_a_takeover_would_wait_for(world: World) -
     world.load({**pod, "metadata": {"name": "old", "namespace": "default", "labels": {f"{OLD}/name": "demo"}}})
     done = world.run("migrate check")
     assert done.code == 1
-    assert "pod default/old still runs on node n1" in done.out
+    assert "pod default/old is still running on node n1" in done.out
 
 
 def test_explain_names_what_a_takeover_waits_for_where_all_was_copied(world: World) -> None:
