@@ -37,7 +37,7 @@ Candidates = list[tuple[str, str]]
 
 
 def main() -> None:
-    """Run `kubectl_complete-nodewright`. kubectl passes the words typed so far; the last one is unfinished."""
+    """Run `kubectl_complete-nodewright`. kubectl passes the words typed so far; the last one may be partial."""
     sys.exit(answer_kubectl(sys.argv[1:]))
 
 

@@ -18,22 +18,22 @@ class ConnectionFlag(NamedTuple):
 
 
 CONNECTION_FLAGS: Final = (
-    ConnectionFlag(("--cluster",), "cluster", "NAME", "Cluster of the kubeconfig."),
-    ConnectionFlag(("--user",), "user", "NAME", "User of the kubeconfig."),
+    ConnectionFlag(("--cluster",), "cluster", "NAME", "The kubeconfig cluster to use."),
+    ConnectionFlag(("--user",), "user", "NAME", "The kubeconfig user to use."),
     ConnectionFlag(("--server", "-s"), "server", "URL", "Address of the API server."),
     ConnectionFlag(("--token",), "token", "TOKEN", "Bearer token."),
     ConnectionFlag(("--username",), "username", "NAME", "User for basic authentication."),
     ConnectionFlag(("--password",), "password", "TEXT", "Password for basic authentication."),
     ConnectionFlag(("--client-certificate",), "client_certificate", "FILE", "Client certificate."),
-    ConnectionFlag(("--client-key",), "client_key", "FILE", "Key of the client certificate."),
-    ConnectionFlag(("--certificate-authority",), "certificate_authority", "FILE", "Authorities to trust."),
+    ConnectionFlag(("--client-key",), "client_key", "FILE", "Private key of the client certificate."),
+    ConnectionFlag(("--certificate-authority",), "certificate_authority", "FILE", "CA certificates to trust."),
     ConnectionFlag(("--tls-server-name",), "tls_server_name", "NAME", "Name to expect in the server's certificate."),
     ConnectionFlag(("--insecure-skip-tls-verify",), "insecure_skip_tls_verify", "", "Accept any server certificate."),
     ConnectionFlag(("--as",), "as_user", "NAME", "User to impersonate."),
     ConnectionFlag(("--as-group",), "as_groups", "NAME", "Group to impersonate; repeatable.", repeats=True),
     ConnectionFlag(("--as-uid",), "as_uid", "UID", "UID to impersonate."),
     ConnectionFlag(("--as-user-extra",), "as_user_extra", "KEY=VALUE", "Extra field to impersonate.", repeats=True),
-    ConnectionFlag(("--request-timeout",), "request_timeout", "TIME", "Limit per request; default 30s, 0 for none."),
+    ConnectionFlag(("--request-timeout",), "request_timeout", "TIME", "Timeout per request; default 30s, 0 for none."),
     ConnectionFlag(("--disable-compression",), "disable_compression", "", "Ask for uncompressed responses."),
     ConnectionFlag(("--cache-dir",), "", "DIR", "Ignored: nothing is cached."),
 )
@@ -41,7 +41,7 @@ BY_NAME: Final[Mapping[str, ConnectionFlag]] = {name: flag for flag in CONNECTIO
 
 
 def field_value(flag: ConnectionFlag, value: Any) -> Any:
-    """Convert what the command line has into the value of the flag's field.
+    """Convert a command-line value to the type of the flag's field.
 
     Raises:
         typer.BadParameter: the value is invalid.
@@ -66,5 +66,5 @@ def _seconds(text: str) -> float:
 def _pairs(texts: Sequence[str]) -> tuple[tuple[str, str], ...]:
     parts = [text.partition("=") for text in texts]
     if not all(key and equals for key, equals, _ in parts):
-        raise typer.BadParameter("write it like scopes=view")
+        raise typer.BadParameter("expected KEY=VALUE, such as scopes=view")
     return tuple((key, value) for key, _, value in parts)

@@ -9,7 +9,7 @@ USAGE: Final = 2
 INTERRUPTED: Final = 130
 
 
-class CommandFailed(Exception):  # noqa: N818 - it is what happened, in the past tense
+class CommandFailed(Exception):  # noqa: N818 - named after the event
     """The command failed. `str()` is the message for the user."""
 
     code = FAILED

@@ -36,7 +36,7 @@ class Output(StrEnum):
 
     @property
     def is_for_people(self) -> bool:
-        """A table, with or without more columns."""
+        """Whether the format is a table, plain or wide."""
         return self in (Output.TABLE, Output.WIDE)
 
 
@@ -60,13 +60,13 @@ class Flags:
     context: str | None = None
     no_headers: bool = False
     connection: dict[str, Any] = field(default_factory=dict, repr=False)
-    """kubectl's connection flags, by the fields of the transport's `Overrides`."""
+    """The values of kubectl's connection flags, keyed by the field names of the transport's `Overrides`."""
     warnings_as_errors: bool = False
     prompts: bool = True
     """Whether a credential plugin may use the terminal."""
 
     def take(self, flag: ConnectionFlag, value: Any) -> None:
-        """Store a connection flag. A repeatable one adds to what came before the command's name."""
+        """Store a connection flag. A repeatable flag keeps the values given before the command's name."""
         if value and flag.field:
             converted = field_value(flag, value)
             self.connection[flag.field] = self.connection.get(flag.field, ()) + converted if flag.repeats else converted
@@ -123,7 +123,7 @@ def _declared(
             "--namespace",
             "-n",
             metavar="NAMESPACE",
-            help="The operator's namespace; found by itself.",
+            help="The operator's namespace. Default: detected automatically.",
             callback=_set("namespace"),
             expose_value=False,
         ),
@@ -131,7 +131,7 @@ def _declared(
     output: Annotated[
         Output | None,
         typer.Option(
-            "--output", "-o", help="How to print: wide adds columns.", callback=_set("output"), expose_value=False
+            "--output", "-o", help="Output format; wide adds columns.", callback=_set("output"), expose_value=False
         ),
     ] = None,
     verbose: Annotated[
@@ -140,7 +140,7 @@ def _declared(
             "--verbose",
             "-v",
             count=True,
-            help="Tell each request to the cluster on standard error.",
+            help="Log each API request to standard error.",
             show_default=False,
             callback=_set("verbose"),
             expose_value=False,
@@ -150,7 +150,7 @@ def _declared(
         bool,
         typer.Option(
             "--dry-run",
-            help="Print what would be written and write nothing; --dry-run=server lets the server check it.",
+            help="Print the changes without making them. With --dry-run=server, the API server validates them.",
             callback=_dry_run(DryRun.CLIENT),
             expose_value=False,
         ),
@@ -163,7 +163,7 @@ def _declared(
         Path | None,
         typer.Option(
             metavar="FILE",
-            help="Kubeconfig; default: $KUBECONFIG, else ~/.kube/config.",
+            help="The kubeconfig file. Default: $KUBECONFIG, or ~/.kube/config.",
             callback=_set("kubeconfig"),
             expose_value=False,
         ),
@@ -172,7 +172,7 @@ def _declared(
         str | None,
         typer.Option(
             metavar="NAME",
-            help="Context of the kubeconfig; default: its current one.",
+            help="The kubeconfig context. Default: the current context.",
             callback=_set("context"),
             expose_value=False,
         ),
@@ -180,7 +180,7 @@ def _declared(
     no_headers: Annotated[
         bool,
         typer.Option(
-            "--no-headers", help="Tables without a first line.", callback=_set("no_headers"), expose_value=False
+            "--no-headers", help="Do not print table headers.", callback=_set("no_headers"), expose_value=False
         ),
     ] = False,
     warnings_as_errors: Annotated[
@@ -234,7 +234,7 @@ def _shown() -> tuple[Any, ...]:
 
 @lru_cache(maxsize=1)
 def _unseen() -> tuple[Any, ...]:
-    """Return the common flags hidden, so that they do not crowd each command's help."""
+    """Return hidden copies of the common flags, so that they do not crowd each command's help."""
     copies = tuple(copy.copy(parameter) for parameter in _shown())
     for each in copies:
         each.hidden = True
@@ -266,7 +266,7 @@ def _plain(arguments: Sequence[str]) -> list[str]:
         if argument == "--":
             return [*result, *arguments[index:]]
         flag, equals, value = argument.partition("=")
-        if flag == "-v" and value.isdigit():  # kubectl's has levels
+        if flag == "-v" and value.isdigit():  # kubectl's -v takes a level
             result += ["-v"] * (value != "0")
         elif flag in _SWITCHES and value.lower() in ("true", "false", "1", "0"):
             result += [flag] * (value.lower() in ("true", "1"))
@@ -275,7 +275,7 @@ def _plain(arguments: Sequence[str]) -> list[str]:
         elif value in _DRY_RUN:
             result += _DRY_RUN[value]
         else:
-            raise typer.BadParameter(f"--dry-run={value}: it is client, server or none")
+            raise typer.BadParameter(f"--dry-run={value}: must be client, server or none")
     return result
 
 
@@ -294,14 +294,14 @@ def _in_short(text: str | None) -> str:
 
 
 class OwnCommand(TyperCommand):
-    """A command with only its own flags: for it the common ones would mean something else, or nothing."""
+    """A command that does not take the common flags, because they do not apply to it."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         options["help"] = _shaped(options.get("help"))
         super().__init__(*arguments, **options)
 
     def get_short_help_str(self, limit: int = 0) -> str:
-        """For lists of commands, which break long lines themselves."""
+        """Return the summary without truncating it, since the list of commands wraps long lines."""
         return _in_short(self.help)
 
 
@@ -320,11 +320,11 @@ class OfflineCommand(OwnCommand):
 
 
 class PluginCommand(OfflineCommand):
-    """A command that asks the cluster."""
+    """A command that connects to the cluster."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         options["epilog"] = (
-            options.get("epilog") or "Flags of every command, such as -n, -o and --context: kubectl nodewright --help"
+            options.get("epilog") or "For global flags such as -n, -o and --context, see: kubectl nodewright --help"
         )
         super().__init__(*arguments, **options)
 
@@ -338,7 +338,7 @@ class PluginCommand(OfflineCommand):
 
 
 class PluginGroup(TyperGroup):
-    """A group of commands; the common flags may stand before the command's name."""
+    """A group of commands. It accepts the common flags before the command's name."""
 
     hides_flags = True
 
@@ -348,7 +348,7 @@ class PluginGroup(TyperGroup):
         super().__init__(*arguments, **options)
 
     def get_short_help_str(self, limit: int = 0) -> str:
-        """For lists of commands, which break long lines themselves."""
+        """Return the summary without truncating it, since the list of commands wraps long lines."""
         return _in_short(self.help)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
@@ -361,7 +361,7 @@ _SYNONYMS: Final = {"describe": ("explain",), "why": ("explain",), "unpause": ("
 
 
 class RootGroup(PluginGroup):
-    """The program itself, whose help shows the common flags."""
+    """The top-level command. Only its help lists the common flags."""
 
     hides_flags = False
 
@@ -379,7 +379,7 @@ class RootGroup(PluginGroup):
 
 
 def group(text: str, example: str) -> typer.Typer:
-    """A group of commands with that help (CLI-14)."""
+    """Create a command group with the given help text and example (CLI-14)."""
     return typer.Typer(
         cls=PluginGroup, help=f"{text}\n\nExample: {example}", no_args_is_help=True, rich_markup_mode=None
     )
@@ -389,21 +389,21 @@ _KIND: Final = re.compile(r"(nw|nodewrights?)(\.nodewright\.nvidia\.com)?/")
 
 
 def bare_name(said: str | None) -> str | None:
-    """The name alone, also of what `-o name` prints: `nodewright.nodewright.nvidia.com/gpu-tuning`."""
+    """Strip the kind from a name that `-o name` prints, such as `nodewright.nodewright.nvidia.com/gpu-tuning`."""
     return _KIND.sub("", said, count=1) if said and _KIND.match(said) else said
 
 
-Yes = Annotated[bool, typer.Option("--confirm", "-y", "--yes", help="Do not ask.")]
-NodeWrightName = Annotated[str, typer.Argument(metavar="NAME", help="The NodeWright.", callback=bare_name)]
+Yes = Annotated[bool, typer.Option("--confirm", "-y", "--yes", help="Do not ask for confirmation.")]
+NodeWrightName = Annotated[str, typer.Argument(metavar="NAME", help="The name of the NodeWright.", callback=bare_name)]
 OfNodeWright = Annotated[
     str | None,
     typer.Option(
         "--nodewright",
         metavar="NAME",
-        help="The NodeWright; optional if only one fits.",
+        help="The name of the NodeWright. Optional if only one matches.",
         callback=bare_name,
         default_factory=lambda: None,
         show_default=False,
     ),
 ]
-"""The NodeWright a command is about, as an option, since its arguments are nodes or packages."""
+"""The `--nodewright` option, for commands whose arguments are nodes or packages."""

@@ -48,7 +48,7 @@ class Finding:
 
 
 def run(files: Sequence[str], *, output: str, verbose: bool) -> int:
-    """Run the command; the exit code."""
+    """Run the command and return its exit code."""
     findings = [each for each in find(files) if verbose or each.severity != "note"]
     try:
         _tell(findings, output)
@@ -87,8 +87,8 @@ def find(files: Sequence[str]) -> list[Finding]:
     except ManifestError as error:
         found.append(_of_file(str(error)))
     if not seen and not found:
-        kinds = f"{keys.NODEWRIGHT_KIND} or {keys.DEPLOYMENT_POLICY_KIND} or {keys.MAINTENANCE_POLICY_KIND}"
-        found.append(_of_file(f"{', '.join(files)}: there is no {kinds}"))
+        kinds = f"{keys.NODEWRIGHT_KIND}, {keys.DEPLOYMENT_POLICY_KIND} or {keys.MAINTENANCE_POLICY_KIND}"
+        found.append(_of_file(f"{', '.join(files)}: no {kinds} found"))
     return found
 
 
@@ -97,12 +97,12 @@ def _in_file(file: str, seen: dict[tuple[str, str], str]) -> Iterator[Finding]:
         source, text = read_text(file)
         for document in documents_in(source, text):
             yield from _in_document(document, seen)
-    except ManifestError as error:  # what comes after it in this file cannot be read
+    except ManifestError as error:  # the rest of this file cannot be read
         yield _of_file(str(error))
 
 
 def _of_file(sentence: str) -> Finding:
-    """From the reader's `file[:line]: what`."""
+    """Convert a reader error of the form `file[:line]: message` to a finding."""
     where, _, message = sentence.partition(": ")
     file, _, line = where.rpartition(":")
     if line.isdigit():
@@ -113,13 +113,13 @@ def _of_file(sentence: str) -> Finding:
 def _in_document(document: Document, seen: dict[tuple[str, str], str]) -> Iterator[Finding]:
     faults = faults_of(document)
     if faults is None:
-        yield _finding(document, "note", Fault("kind", document.kind, "is none of NodeWright's kinds; left out"))
+        yield _finding(document, "note", Fault("kind", document.kind, "is not a kind that NodeWright defines; skipped"))
         return
     key = (document.kind, document.name)
     if document.name and key in seen:
-        # Two files may be two variants; in one file the second would overwrite the first.
+        # Separate files may hold variants of an object. Within one file, the second would overwrite the first.
         in_one_file = seen[key].rpartition(":")[0] == document.source
-        again = Fault("metadata.name", document.name, f"is there twice; the first is at {seen[key]}")
+        again = Fault("metadata.name", document.name, f"is defined twice; the first is at {seen[key]}")
         yield _finding(document, "error" if in_one_file else "warning", again)
     seen.setdefault(key, f"{document.source}:{document.line}")
     for fault in faults:
@@ -160,7 +160,7 @@ def _finding(document: Document, severity: Severity, fault: Fault) -> Finding:
 
 
 def _annotation(finding: Finding) -> str:
-    """A workflow command of GitHub's."""
+    """Format the finding as a GitHub Actions workflow command."""
     place = f"file={_escaped(finding.file)}"
     if finding.line:
         place += f",line={finding.line},col={finding.column}"
@@ -182,4 +182,4 @@ def _print(line: str) -> None:
 def _print_summary(findings: Sequence[Finding]) -> None:
     errors = sum(each.severity == "error" for each in findings)
     warnings = sum(each.severity == "warning" for each in findings)
-    sys.stderr.write(f"{counted(errors, 'fault')}, {counted(warnings, 'warning')}\n")
+    sys.stderr.write(f"{counted(errors, 'error')}, {counted(warnings, 'warning')}\n")

@@ -30,7 +30,7 @@ from nodewright.cli.commands import (
 )
 from nodewright.cli.flags import OwnCommand, RootGroup
 
-_HELP: Final = """Changes the nodes of a Kubernetes cluster: declared work, rolled out in batches, once per host.
+_HELP: Final = """Roll out host-level changes to the nodes of a Kubernetes cluster, in batches.
 
 Example: kubectl nodewright explain gpu-tuning
 """
@@ -39,11 +39,11 @@ _COMPLETION_FLAGS: Final = frozenset({"--install-completion", "--show-completion
 
 def operator(
     kubeconfig: Annotated[
-        Path | None, typer.Option(help="Kubeconfig file; default: $KUBECONFIG, else the pod's service account.")
+        Path | None, typer.Option(help="The kubeconfig file. Default: $KUBECONFIG, or the pod's service account.")
     ] = None,
-    context: Annotated[str | None, typer.Option(help="Context of the kubeconfig; default: its current one.")] = None,
+    context: Annotated[str | None, typer.Option(help="The kubeconfig context. Default: the current context.")] = None,
 ) -> None:
-    """Run the operator until a signal ends it; its settings are environment variables.
+    """Run the operator. It reads its settings from environment variables, and stops on SIGINT or SIGTERM.
 
     Example: AGENT_IMAGE=registry.example/agent:1.2.3 nodewright operator --kubeconfig ~/.kube/config
     """
@@ -79,7 +79,7 @@ def application(*, with_operator: bool) -> typer.Typer:
         pretty_exceptions_enable=False,
         add_completion=True,
         rich_markup_mode=None,
-        context_settings={"help_option_names": ["-h", "--help"]},  # as kubectl has it; commands inherit it
+        context_settings={"help_option_names": ["-h", "--help"]},  # as in kubectl; subcommands inherit it
     )
     overview.register(app)
     setup.register(app)

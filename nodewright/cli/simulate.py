@@ -73,7 +73,7 @@ class _PrintableFormatter(logging.Formatter):
 
 
 def run(options: Options) -> int:
-    """Run the command; the exit code."""
+    """Run the command and return its exit code."""
     errors = PlainConsole(stderr=True, soft_wrap=True)
     console = PlainConsole() if options.output == "text" else errors
     try:
@@ -96,7 +96,7 @@ def run(options: Options) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python would flush again at exit
         return FAILED
     except KeyboardInterrupt:
-        errors.print("Interrupted; nothing was changed anywhere.", style="dim")
+        errors.print("Interrupted; nothing was changed.", style="dim")
         return INTERRUPTED
     if options.report is not None and not _write_report(options.report, played, errors):
         return FAILED
@@ -153,18 +153,18 @@ def play_before(console: Console, request: Request, *, live: bool, verbose: bool
 def _check(options: Options) -> None:
     """Check the options that do not depend on any file."""
     if options.nodes is not None and options.nodes_from is not None:
-        raise UsageError("--nodes and --nodes-from exclude each other; give one of them")
+        raise UsageError("--nodes and --nodes-from are mutually exclusive; use only one")
     if options.domains and options.nodes_from is not None:
-        raise UsageError("--domains labels generated nodes; those of --nodes-from keep their own labels")
+        raise UsageError("--domains only labels generated nodes, so it cannot be used with --nodes-from")
     if options.pods is not None and options.pods_from is not None:
-        raise UsageError("--pods and --pods-from exclude each other; give one of them")
+        raise UsageError("--pods and --pods-from are mutually exclusive; use only one")
     if [
         *options.files,
         *(text.rpartition("@")[0] for text in options.then),
         str(options.nodes_from),
         str(options.pods_from),
     ].count("-") > 1:
-        raise UsageError("standard input can be read once; give a file for all but one -")
+        raise UsageError("standard input can be read only once; use - for one input and files for the others")
     if options.within_hours is not None and not 0 < options.within_hours < math.inf:
         raise UsageError("--within-hours must be a number above 0")
     if options.report is not None:
@@ -175,11 +175,11 @@ def _check_report(file: Path) -> None:
     """Check the report's path first, so that a typo does not waste a long simulation."""
     folder = file.parent
     if not folder.is_dir():
-        raise UsageError(f"--report {file}: there is no directory {folder}; make it, or give another file")
+        raise UsageError(f"--report {file}: there is no directory {folder}; create it, or choose another path")
     if file.is_dir():
-        raise UsageError(f"--report {file}: is a directory; give a file, as {file / 'report.html'}")
+        raise UsageError(f"--report {file}: is a directory; specify a file, such as {file / 'report.html'}")
     if not os.access(file if file.exists() else folder, os.W_OK):
-        raise UsageError(f"--report {file}: may not be written; give another file")
+        raise UsageError(f"--report {file}: is not writable; choose another path")
 
 
 def _later(options: Options) -> tuple[Later, ...]:
@@ -191,7 +191,7 @@ def _later(options: Options) -> tuple[Later, ...]:
         raise UsageError(f"--then: {error}") from error
     if options.within_hours is not None and later and later[-1].at >= options.within_hours * 3600.0:
         raise UsageError(
-            f"--then: {later[-1].file} would not be applied before --within-hours {options.within_hours:g} is over"
+            f"--then: {later[-1].file} would be applied after the limit of --within-hours {options.within_hours:g}"
         )
     return later
 
@@ -232,7 +232,7 @@ def _start(options: Options, manifests: Sequence[Manifests]) -> float | None:
 
 
 def start_now(manifests: Sequence[Manifests]) -> float | None:
-    """The present, if a policy has windows or freezes. Any other simulation does not depend on the date."""
+    """Return the current time if a policy has windows or freezes. Otherwise return None: the date does not matter."""
     is_timed = any(not policy.calendar.is_trivial for each in manifests for policy in each.maintenance.values())
     return float(int(time.time())) if is_timed else None
 

@@ -18,22 +18,22 @@ from nodewright.words import counted, shortened
 
 
 async def approve(session: Session, name: str, *, yes: bool) -> int:
-    """Write the approval that the rollout waits for."""
+    """Write the approval that the rollout is waiting for."""
     cr = await _with_health(session, name)
     record, _ = await _record(session, name)
     if record is None or not record.approval:
-        raise CommandFailed(f'NodeWright "{name}" waits for no approval; see: kubectl nodewright explain {name}')
+        raise CommandFailed(f'NodeWright "{name}" is not waiting for approval; see: kubectl nodewright explain {name}')
     what = f"batch {record.approval} of revision {record.revision}"
     value = f"{record.revision}/{record.approval}"
     change = changes.of_annotation(cr, keys.APPROVED, value, "approved", f"the rollout continues after {what}")
     code = await changes.carry_out(session, [change], question=f"Approve {what}?", yes=yes)
     if record.halted:
-        session.printer.note(f"the rollout is also halted by failed nodes: kubectl nodewright explain {name}")
+        session.printer.note(f"the rollout is also halted by failed nodes; see: kubectl nodewright explain {name}")
     return code
 
 
 async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
-    """Send failed nodes back to `verifying`, with their first baseline."""
+    """Send failed nodes back to `verifying`. They keep their original baseline."""
 
     def verified(state: NodeHealth) -> NodeHealth | None:
         return state.entering(Phase.VERIFYING) if state.phase is Phase.FAILED else None
@@ -54,7 +54,7 @@ async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: boo
 
 
 async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Change | None, str]:
-    """Return the change that forgives the failed nodes that are gone, if halted, and what to say afterwards."""
+    """For a halted rollout, return the change that forgives deleted or unselected nodes, and a note to print."""
     name, spec = cr.metadata.name, known(cr).spec
     if spec.health is None:
         return None, ""
@@ -65,8 +65,9 @@ async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Ch
     note = ""
     if len(failed) > spec.health.max_failed:
         note = (
-            f"the rollout stays halted: {counted(len(failed), 'node')} still failed ({shortened(failed, 10)}) and maxFailed "
-            f"is {spec.health.max_failed}; apply a fix, or use: kubectl nodewright health retry|accept {name} NODE"
+            f"the rollout stays halted: it still has {counted(len(failed), 'failed node')} ({shortened(failed, 10)}) "
+            f"and maxFailed is {spec.health.max_failed}; apply a fix, or use: "
+            f"kubectl nodewright health retry|accept {name} NODE"
         )
     values = {keys.RESUMED: f"{record.revision}/{record.failures}", keys.RESUMED_AT: datetime.now(UTC).isoformat()}
     gone = len(record.failed) - len(failed)
@@ -82,7 +83,7 @@ async def _with_health(session: Session, name: str) -> NodeWrightObject:
 
 
 async def _record(session: Session, name: str) -> tuple[HealthRecord | None, set[str]]:
-    """Return the record as the operator's next reconcile has it, and the UIDs of the selected nodes."""
+    """Return the health record that the operator's next reconcile would compute, and the selected nodes' UIDs."""
     sight = await look(session, name)
     cr = sight.cr(name)
     if cr is None:

@@ -38,7 +38,7 @@ ORDERS: Final[Mapping[str, Order]] = {
         is_set=True,
         done="paused",
         question="Pause NodeWright {}?",
-        effect="starts nothing, its running stages are suspended, and later NodeWrights wait on its nodes",
+        effect="no new work starts, running stages are suspended, and later NodeWrights on the same nodes wait",
     ),
     "resume": Order(keys.PAUSE, is_set=False, done="resumed"),
     "disable": Order(
@@ -46,7 +46,7 @@ ORDERS: Final[Mapping[str, Order]] = {
         is_set=True,
         done="disabled",
         question="Disable NodeWright {}?",
-        effect="starts nothing new, and later NodeWrights go on without it",
+        effect="no new work starts, and later NodeWrights continue without it",
     ),
     "enable": Order(keys.DISABLE, is_set=False, done="enabled"),
 }
@@ -72,7 +72,7 @@ async def switch(session: Session, order: Order, name: str, *, yes: bool) -> int
 
 
 async def resume(session: Session, name: str, *, yes: bool) -> int:
-    """End a pause, and forgive the failed nodes of a halted rollout that are gone (HLT-7a)."""
+    """End a pause. If the rollout is halted, stop counting failed nodes that were deleted or unselected (HLT-7a)."""
     cr = await session.nodewright(name)
     change, note = await health.resumption(session, cr)
     code = 0
@@ -90,8 +90,8 @@ async def reject_if_mirrored(session: Session, cr: NodeWrightObject) -> None:
     name = cr.metadata.name
     if is_mirror(cr.metadata) and await _is_followed(session, name):
         raise CommandFailed(
-            f'NodeWright "{name}" follows Skyhook {name}, and the operator would undo the change. Delete the Skyhook '
-            f"first, which leaves the NodeWright and its nodes as they are: "
+            f'NodeWright "{name}" mirrors Skyhook {name}, so the operator would undo the change. Delete the Skyhook '
+            f"first; this does not affect the NodeWright or its nodes: "
             f"kubectl delete {SKYHOOK.plural}.{SKYHOOK.group} {name}"
         )
 
@@ -99,7 +99,7 @@ async def reject_if_mirrored(session: Session, cr: NodeWrightObject) -> None:
 async def _is_followed(session: Session, name: str) -> bool:
     """Whether a mirror's Skyhook exists and is valid for mirroring (MIG-1, MIG-1a).
 
-    Users who cannot read Skyhooks get False, and learn of the undo from the event on the NodeWright.
+    Returns False if the user cannot read Skyhooks. An event on the NodeWright then reports that the edit was undone.
     """
     try:
         skyhook = _skyhook.decode(await session.client.get(SKYHOOK, name, timeout=TIMEOUT))
@@ -114,4 +114,4 @@ def _tell_what_else_holds(session: Session, order: Order, annotations: Mapping[s
         (keys.DISABLE, "enable", "disabled") if order.key == keys.PAUSE else (keys.PAUSE, "resume", "paused")
     )
     if annotations.get(other) == "true":
-        session.printer.note(f"it is {said} too: kubectl nodewright {verb} lets it go on")
+        session.printer.note(f"the NodeWright is also {said}; use kubectl nodewright {verb} to let it continue")

@@ -21,6 +21,7 @@ from nodewright.migration.prune import has_copies
 from nodewright.model.node_plan import NodePlan
 from nodewright.model.objects import DeploymentPolicyObject, Node, NodeWrightObject
 from nodewright.operator.caches import api_resources as resources
+from nodewright.words import counted
 
 _OLD_CORDON: Final = legacy.old_key(keys.CORDON_PREFIX)
 _CHECK: Final = (Column("KIND"), Column("NAME"), Column("STATUS"), Column("ACTION"), Column("WHAT"))
@@ -83,7 +84,7 @@ async def check(session: Session) -> int:
         obstacles += 1
         item = {"kind": "Node", "name": pod.node, "action": "wait", "what": f"NodeWright {cr}: {pod.why}"}
         table.add(("Node", pod.node, "", "wait", item["what"]), item, f"node/{pod.node}")
-    session.printer.table(table, empty="nothing of skyhook.nvidia.com is left to migrate")
+    session.printer.table(table, empty="no skyhook.nvidia.com objects are left to migrate")
     return int(obstacles > 0)
 
 
@@ -92,7 +93,7 @@ async def _at_work(session: Session, crs: Collection[str], nodes: Sequence[Node]
     try:
         return await writes.old_pods_at_work(session.client, crs, nodes) if crs else {}
     except Forbidden as error:
-        session.printer.note(f"pods of the old operator are not seen: {error.message}")
+        session.printer.note(f"cannot list the old operator's pods: {error.message}")
         return {}
 
 
@@ -102,8 +103,8 @@ def _left_cordoned(node: Node, taken: Collection[str]) -> Iterator[str]:
         cr = key.removeprefix(_OLD_CORDON)
         if key.startswith(_OLD_CORDON) and cr not in taken:
             yield (
-                f"stays cordoned: the old operator did that for Skyhook {cr}, which is not taken over; "
-                f"kubectl uncordon {node.name}"
+                f"stays cordoned: the old operator cordoned it for Skyhook {cr}, which is not taken over; "
+                f"run: kubectl uncordon {node.name}"
             )
 
 
@@ -112,7 +113,10 @@ def _add_object(
 ) -> bool:
     action, what = _told(kind, source, outcome, there=there)
     if holds:
-        what = f"{what}; HOLDS: the old operator is at work, no node is taken over until it reads complete, paused or disabled"
+        what += (
+            "; HOLDS the migration: the old operator is still working, "
+            "and no node is taken over until this Skyhook is complete, paused or disabled"
+        )
     item = {
         "kind": kind,
         "name": source.name,
@@ -130,23 +134,23 @@ def _told(kind: str, source: LegacyObject, outcome: mirror.Outcome, *, there: bo
     new = keys.NODEWRIGHT_KIND if kind == legacy.SKYHOOK_KIND else keys.DEPLOYMENT_POLICY_KIND
     match outcome:
         case mirror.Same():
-            return "none", f"{new} {source.name} is equal"
+            return "none", f"{new} {source.name} is up to date"
         case mirror.RemoveFinalizer():
             if there:
-                return "let-go", f"is being deleted: the old finalizer is removed, its {new} stays"
+                return "let-go", f"is being deleted: the old finalizer is removed, and its {new} stays"
             return (
                 "let-go",
-                f"is being deleted: the old finalizer is removed, and no {new} is made of it. What the old operator has not "
-                "uninstalled or uncordoned stays so: let it finish first",
+                f"is being deleted: the old finalizer is removed, and no {new} is created. "
+                "Let the old operator finish first, or its packages stay installed and its nodes stay cordoned",
             )
         case mirror.Create():
             return "mirror", f"{new} {source.name} is created"
         case mirror.Update():
-            return "mirror", f"{new} {source.name} is made equal"
+            return "mirror", f"{new} {source.name} is updated to match"
         case mirror.Waits():
             return "mirror", f"{new} {source.name} is created after DeploymentPolicy {outcome.policy}"
         case mirror.Foreign():
-            return "blocked", f"{new} {source.name} exists and is not its mirror: rename one of the two"
+            return "blocked", f"{new} {source.name} already exists and is not a mirror of it; rename one of them"
         case mirror.Refused():
             return "refused", ". ".join(filter(None, (str(outcome), mirror.under_another_name(kind, source.name))))
 
@@ -199,21 +203,31 @@ async def rollback_check(session: Session) -> int:
             "nodesChangedSince": [node.name for node in changed],
             "why": why,
         }
-        row = (name, "no" if why else "yes", f"{len(whole)}/{len(ours)}", len(changed), why or "the old keys are whole")
+        row = (
+            name,
+            "no" if why else "yes",
+            f"{len(whole)}/{len(ours)}",
+            len(changed),
+            why or "the old keys are intact",
+        )
         table.add(row, item, f"{keys.NODEWRIGHT_PLURAL}.{keys.GROUP}/{name}")
-    session.printer.table(table, empty="no NodeWright is the mirror of a Skyhook: there is nothing to put back")
+    session.printer.table(table, empty="no NodeWright is the mirror of a Skyhook, so there is nothing to roll back")
     return int(impossible > 0)
 
 
 def _why_not(name: str, there: bool, ours: Sequence[Node], whole: Sequence[Node], changed: Sequence[Node]) -> str:
     if not there:
-        return f"Skyhook {name} is gone: create it again from the NodeWright's spec first"
+        return f"Skyhook {name} no longer exists; recreate it from the NodeWright's spec first"
     if len(whole) < len(ours):
         lost = next(node.name for node in ours if not has_copies(node, [name]))
-        return f"{len(ours) - len(whole)} nodes have no old keys (node {lost}): the old operator would run everything there again"
+        return (
+            f"the old keys are missing on {counted(len(ours) - len(whole), 'node')} (node {lost}): "
+            "the old operator would run everything there again"
+        )
     if changed:
         return (
-            f"stages ran on {len(changed)} nodes since (node {changed[0].name}): the old operator would run them again"
+            f"stages ran on {counted(len(changed), 'node')} since the takeover (node {changed[0].name}): "
+            "the old operator would run them again"
         )
     return ""
 
@@ -224,8 +238,8 @@ def _kept_back(cr: str, nodes: Sequence[Node]) -> str:
     cordoned = [node.name for node in nodes if node.spec.unschedulable and _is_only_ours(node, key)]
     if cordoned:
         return (
-            f"NodeWright has cordoned {len(cordoned)} nodes (node {cordoned[0]}), and the old operator would not uncordon them: "
-            "let NodeWright finish there, or uncordon them when it is stopped"
+            f"NodeWright has cordoned {counted(len(cordoned), 'node')} (node {cordoned[0]}) that the old operator "
+            "would not uncordon; let NodeWright finish there, or stop it and uncordon manually"
         )
     tainted = [
         node.name
@@ -235,8 +249,8 @@ def _kept_back(cr: str, nodes: Sequence[Node]) -> str:
     ]
     if tainted:
         return (
-            f"{len(tainted)} nodes have NodeWright's runtime-required taint (node {tainted[0]}), and the old operator would not remove it: "
-            "let NodeWright finish there, or remove it when it is stopped"
+            f"NodeWright's runtime-required taint is on {counted(len(tainted), 'node')} (node {tainted[0]}), and the "
+            "old operator would not remove it; let NodeWright finish there, or stop it and remove the taint manually"
         )
     return ""
 
@@ -298,7 +312,7 @@ async def _look(session: Session) -> _Found:
 
 
 async def _legacy(session: Session, resource: Resource) -> list[LegacyObject]:
-    """The legacy objects by name; none where the kind is not served (MIG-7)."""
+    """Return the legacy objects sorted by name, or an empty list if the kind is not served (MIG-7)."""
     try:
         return sorted(await session.list(resource, LegacyObject), key=lambda each: each.name)
     except Absent:

@@ -44,7 +44,7 @@ _STATUS = (
 
 
 async def show_list(session: Session, name: str, selector: str | None) -> int:
-    """The nodes of a NodeWright: those it selects, and those that still carry its keys."""
+    """List the nodes that a NodeWright selects, and those that still have its labels or annotations."""
     cr = known(await session.nodewright(name))
     table = Table(_LIST)
     for node in await session.nodes(label_selector=selector):
@@ -75,9 +75,7 @@ async def show_status(session: Session, wanted: Sequence[str], name: str | None,
         if wanted and not seen:
             _add_status(table, OnNode(node, name or "", None), name or "")
     absent = f'no node has the labels "{selector}"; "kubectl get nodes --show-labels" lists them'
-    session.printer.table(
-        table, empty=absent if selector and not nodes else "no NodeWright concerns any of these nodes"
-    )
+    session.printer.table(table, empty=absent if selector and not nodes else "no NodeWright manages any of these nodes")
     return 0
 
 
@@ -123,12 +121,12 @@ async def reset(session: Session, wanted: Sequence[str], name: str, *, yes: bool
     cr = editable(found) if found is not None else None
     edit = node_edits.reset(name, cr, force=force)
     if cr is None and all(edit(node) is None for node in nodes):
-        raise CommandFailed(f'NodeWright "{name}" not found, and none of these nodes has anything of that name')
+        raise CommandFailed(f'NodeWright "{name}" not found, and none of these nodes has state for it')
     wanted_changes = []
     for node in nodes:
         patch = edit(node)
         if patch is None:
-            session.printer.note(f"node/{node.name} has nothing of NodeWright {name} to reset")
+            session.printer.note(f"node/{node.name} has nothing to reset for NodeWright {name}")
             continue
         wanted_changes.append(reset_of(node, edit, name, cr))
     question = f"Reset NodeWright {name} on {counted(len(wanted_changes), 'node')}?"
@@ -140,7 +138,7 @@ async def reset(session: Session, wanted: Sequence[str], name: str, *, yes: bool
 def warn_of_skipped_steps(
     session: Session, cr: Known | None, nodes: Sequence[Node], question: str, *, yes: bool
 ) -> str:
-    """Say that finished steps are skipped without --force, if anything runs again on these nodes (SAF-8).
+    """Warn that finished steps are skipped without --force, if anything will run again on these nodes (SAF-8).
 
     Returns the question to ask. If it will be asked, the warning is its first line; otherwise it is printed now.
     """
@@ -155,10 +153,14 @@ def warn_of_skipped_steps(
 def reset_of(
     node: Node, edit: node_edits.Edit, name: str, cr: Known | None, what: str = "all packages run again"
 ) -> changes.Change:
-    """Return the change that resets a node, with its effects. It also reports a cordon left without an owner (B89)."""
+    """Return the change that resets a node, with its effects. It also reports a cordon left without an owner."""
     owned = cordoned_by(node) != [name] or keys.RUNTIME_REQUIRED_CORDON in node.metadata.annotations
     orphaned = node.spec.unschedulable and not owned and not (cr is not None and cr.selects(node))
-    left = f"the cordon stays without an owner: kubectl uncordon {node.name}" if orphaned else ""
+    left = (
+        f"the node stays cordoned and no NodeWright will uncordon it; run: kubectl uncordon {node.name}"
+        if orphaned
+        else ""
+    )
     change = changes.of_node(node, edit, "reset", *_effects(node, edit, name, cr, what), *([left] if left else ()))
     return replace(change, left=left)
 
@@ -168,7 +170,7 @@ def _effects(node: Node, edit: node_edits.Edit, name: str, cr: Known | None, wha
     runs = cr is not None and cr.selects(node) and cr.object.metadata.deletion_timestamp is None
     found = [what] if runs else [f"node state of {name} is removed"]
     if state is None:
-        found = ["no node state is there" if cr is not None else f"what {name} left is removed"]
+        found = ["it has no node state" if cr is not None else f"leftover labels and annotations of {name} are removed"]
     removed = _removed(node, edit, name)
     given_up = [words for entry in removed if (words := node_edits.uninstall_given_up(cr, entry))]
     if given_up:
@@ -177,7 +179,7 @@ def _effects(node: Node, edit: node_edits.Edit, name: str, cr: Known | None, wha
     upgrades = (e for e in OnNode(node, name, None).entries if rerun_entries.unfinished_stage(e) is Stage.UPGRADE)
     found += [f"{entry.key} begins with its unfinished upgrade" for entry in upgrades if runs and entry not in removed]
     if keys.drain_start_key(name) in node.metadata.annotations:
-        found.append("the drain's clock starts anew")
+        found.append("the drain timeout restarts")
     return found
 
 
@@ -191,14 +193,14 @@ def _removed(node: Node, edit: node_edits.Edit, name: str) -> list[Entry]:
 
 
 async def label(session: Session, wanted: Sequence[str], *, ignored: bool) -> int:
-    """Set or remove the label that makes every NodeWright leave nodes alone (ROL-2)."""
+    """Set or remove the label that makes every NodeWright ignore the nodes (ROL-2)."""
     nodes = chosen(await session.nodes(), wanted)
     edit: node_edits.Edit = node_edits.ignore if ignored else node_edits.unignore
     done = "ignored" if ignored else "unignored"
     planned = []
     for node in nodes:
         if is_ignored(node) is ignored and (ignored or keys.IGNORE_LABEL not in node.metadata.labels):
-            session.printer.note(f"node/{node.name} is {'' if ignored else 'not '}ignored already")
+            session.printer.note(f"node/{node.name} is already {done}")
             continue
         planned.append(changes.of_node(node, edit, done))
     return await changes.carry_out(session, planned, question=None, yes=True)

@@ -29,7 +29,7 @@ def reset(
 ) -> Edit:
     """Remove node state, or the entries of one package (in one version), except what `from_beginning` keeps.
 
-    The drain's clock starts anew (INT-9).
+    The drain timeout restarts (INT-9).
     """
 
     def edit(node: Node) -> NodePatch | None:
@@ -61,7 +61,7 @@ def reset(
 
 
 def rerun(known: Known, name: str, stage: Stage | None, *, force: bool = False) -> Edit:
-    """Let the package run again in the spec's version, from its beginning or from a stage (CLI-6)."""
+    """Return an edit that reruns the spec's version of the package, from the beginning or from a stage (CLI-6)."""
     key = f"{name}|{known.spec.packages[name].version}"
 
     def edit(node: Node) -> NodePatch | None:
@@ -79,7 +79,10 @@ def rerun(known: Known, name: str, stage: Stage | None, *, force: bool = False) 
 
 
 def _failed_for(known: Known, state: NodeState, key: str) -> list[Entry]:
-    """Return the winner of a failed interrupt that this entry shares: the Job only goes if that runs again (INT-15)."""
+    """Return the entry that ran the failed interrupt which this entry was merged into (INT-15).
+
+    That entry must be rerun too, or the failed Job is not deleted.
+    """
     member = state[key]
     if not member.at(Stage.INTERRUPT, State.SKIPPED):
         return []
@@ -156,8 +159,9 @@ def readable(node: Node, cr: str) -> NodeState:
     state = node_state.parse(node.metadata.annotations.get(keys.node_state_key(cr)))
     if isinstance(state, Malformed):
         raise CommandFailed(
-            f'node "{node.name}": its node state is malformed ({state.message}); repair the annotation {keys.node_state_key(cr)}, '
-            f"or start over there: kubectl nodewright node reset {node.name} --nodewright {cr}"
+            f'node "{node.name}": its node state is malformed ({state.message}); '
+            f"repair the annotation {keys.node_state_key(cr)}, "
+            f"or reset the node: kubectl nodewright node reset {node.name} --nodewright {cr}"
         )
     return state
 
@@ -165,10 +169,13 @@ def readable(node: Node, cr: str) -> NodeState:
 def uninstall_given_up(known: Known | None, entry: Entry) -> str | None:
     """Describe the effect of removing the entry if its package is to be uninstalled; otherwise None (INT-15a)."""
     if entry.stage.is_uninstall:
-        return f"{entry.key} reads as uninstalled, and its {entry.stage.value} is given up: to run that again, delete its Job"
+        return (
+            f"{entry.key} will count as uninstalled, and its {entry.stage.value} stage is abandoned; "
+            "to retry that stage, delete its Job instead"
+        )
     if known is None or not is_to_go(known, entry.name):
         return None
-    return f"{entry.key} reads as uninstalled, and is not taken off the host"
+    return f"{entry.key} will count as uninstalled, but is not removed from the host"
 
 
 def ignore(node: Node) -> NodePatch:

@@ -17,6 +17,7 @@ from nodewright.cli.output.printer import Column, Table
 from nodewright.model.node_state import Entry, Malformed, Stage, to_fields
 from nodewright.model.objects import Job, Node
 from nodewright.operator.caches import api_resources as resources
+from nodewright.words import counted
 from nodewright.workloads.claims import claim_of, node_label, package_label
 
 _COLUMNS = (
@@ -33,7 +34,7 @@ _COLUMNS = (
 
 
 async def show_status(session: Session, package: str, name: str, wanted: Sequence[str]) -> int:
-    """Where a package is on each node: every version that has an entry there, and nodes without one."""
+    """Show the package's state on each node: one row for each version that has an entry, or one empty row."""
     cr = known(await session.nodewright(name))
     nodes = await session.nodes()
     nodes = chosen(nodes, wanted) if wanted else [n for n in nodes if cr.selects(n) or name in touched_by(n)]
@@ -77,7 +78,7 @@ async def _jobs(session: Session, name: str) -> list[Job]:
 
 
 def _job_of(entry: Entry, node: Node, jobs: Sequence[Job]) -> str | None:
-    """Return the Job of the entry's stage: by run, which merged interrupts share, or else by package (LIF-12a)."""
+    """Find the Job of the entry's stage by its run ID, which merged interrupts share, or else by package (LIF-12a)."""
     here = [
         (job, claim) for job in jobs if (claim := claim_of(job)) is not None and claim.node == node_label(node.name)
     ]
@@ -125,7 +126,7 @@ async def rerun(
     yes: bool,
     force: bool = False,
 ) -> int:
-    """Let a package run again on nodes, from its beginning or from a stage (CHG-14, INT-15)."""
+    """Run a package again on nodes, from the beginning or from a stage (CHG-14, INT-15)."""
     chosen_stage = _stage(stage)
     cr = editable(await session.nodewright(name))
     spec = cr.spec.packages.get(package)
@@ -152,31 +153,33 @@ async def rerun(
         if start is not chosen_stage:
             session.printer.note(f"node/{node.name}: {start} of {key} has not succeeded, so the rerun begins there")
         if start is Stage.INTERRUPT and not node_edits.owes_something(spec, entry):
-            session.printer.note(f"node/{node.name}: {key} has no interrupt to run, and goes on with post-interrupt")
+            session.printer.note(
+                f"node/{node.name}: {key} has no interrupt to run, so it continues with post-interrupt"
+            )
         planned.append(changes.of_node(node, edit, "rerun", _effect(cr, entry, start)))
     if refused:
         return 1
-    question = f"Run {key} of NodeWright {name} again on {len(planned)} of {len(nodes)} nodes?"
+    question = f"Run {key} of NodeWright {name} again on {len(planned)} of {counted(len(nodes), 'node')}?"
     if planned and not force and not rerun_entries.is_to_go(cr, package):
         question = warn_of_skipped_steps(session, cr, nodes, question, yes=yes)
     return await changes.carry_out(session, planned, question=question, yes=yes)
 
 
 def _why_absent(cr: Known, package: Package) -> str:
-    """What an absent entry means (LIF-9, CHG-12)."""
+    """Explain what happens to a package that has no entry on a node (LIF-9, CHG-12)."""
     if cr.object.metadata.deletion_timestamp is not None:
-        return "the NodeWright is being deleted, and starts nothing there"
+        return "the NodeWright is being deleted, so nothing will run there"
     if package.uninstall.enabled and package.uninstall.apply:
-        return "it is uninstalled, and stays so while uninstall.apply is true"
-    return "it runs there by itself when its turn comes"
+        return "the package stays uninstalled while uninstall.apply is true"
+    return "the package will run when the rollout reaches this node"
 
 
 def _effect(cr: Known, entry: Entry, stage: Stage | None) -> str:
     if stage is not None:
         if rerun_entries.is_to_go(cr, entry.name):
-            return f"{entry.key} is to be uninstalled: that begins again, and {stage.value} does not run"
+            return f"{entry.key} is marked for uninstall, so the uninstall restarts and {stage.value} does not run"
         return f"{entry.key} runs again from {stage.value}"
-    start = "upgrade" if rerun_entries.unfinished_stage(entry) is Stage.UPGRADE else "its beginning"
+    start = "upgrade" if rerun_entries.unfinished_stage(entry) is Stage.UPGRADE else "the beginning"
     return node_edits.uninstall_given_up(cr, entry) or f"{entry.key} runs again from {start}"
 
 
@@ -187,16 +190,16 @@ def _stage(word: str | None) -> Stage | None:
     try:
         stage = Stage(word)
     except ValueError:
-        raise WrongUsage(f"--stage {word}: it is one of {choices}") from None
+        raise WrongUsage(f"--stage {word}: must be one of {choices}") from None
     if stage not in node_edits.RERUN_STAGES:
-        raise WrongUsage(f"--stage {word} cannot be rerun: it is one of {choices}")
+        raise WrongUsage(f"--stage {word} cannot be rerun; use one of {choices}")
     return stage
 
 
 def _refusal(cr: Known, node: Node, key: str, stage: Stage | None) -> str | None:
-    """Why the package cannot run again there."""
+    """Return why the package cannot be rerun on the node, or None if it can."""
     if not cr.selects(node):
-        return f"NodeWright {cr.name} does not select it, so nothing would run there"
+        return f"NodeWright {cr.name} does not select this node, so nothing would run there"
     if stage is not None and key not in node_edits.readable(node, cr.name):
-        return f"it has no entry {key} that could go back to {stage.value}"
+        return f"the node has no entry {key} to rerun from {stage.value}; omit --stage"
     return None

@@ -88,7 +88,9 @@ async def show(session: Session, wanted: Wanted) -> int:
     if step is None:
         raise CommandFailed(_why_no_log(wanted, namespace, nodes, entries, pods, stage))
     if len(steps) > 1:
-        session.printer.note(f"{len(steps)} nodes have logs of package {wanted.package}; say --node for another one")
+        session.printer.note(
+            f"{len(steps)} nodes have logs of package {wanted.package}; use --node to choose another one"
+        )
     if not wanted.follow:
         await _print(session, namespace, step, follow=False, tail=wanted.tail)
         return 0
@@ -110,13 +112,13 @@ def _why_no_log(
         waiting = _of_package(node, wanted.package, entries[node.name], pods, stage)
         if waiting:
             return (
-                f"pod {waiting[0].metadata.name} has no log yet, since none of its steps has begun: "
-                f'"kubectl nodewright explain {wanted.nodewright} {node.name}" says what it waits for'
+                f"pod {waiting[0].metadata.name} has no log yet, because none of its steps has started; "
+                f'"kubectl nodewright explain {wanted.nodewright} {node.name}" shows what it is waiting for'
             )
     what = f"package {wanted.package}" if stage is None else f"stage {stage.value} of package {wanted.package}"
     where = f"node {wanted.node}" if wanted.node else "any node"
     return (
-        f"namespace {namespace} has no pod of {what} on {where}: it has not started, or its Job is gone. "
+        f"namespace {namespace} has no pod of {what} on {where}: it has not started, or its Job was deleted. "
         f"{_on_host(wanted.nodewright)}"
     )
 
@@ -129,7 +131,7 @@ def _stage(word: str | None) -> Stage | None:
     try:
         return None if word is None else Stage(word)
     except ValueError:
-        raise WrongUsage(f"--stage {word}: it is one of {', '.join(each.value for each in Stage)}") from None
+        raise WrongUsage(f"--stage {word}: must be one of {', '.join(each.value for each in Stage)}") from None
 
 
 def _entries(node: Node, wanted: Wanted, cr: str) -> list[Entry]:
@@ -143,14 +145,14 @@ async def _pods(session: Session, namespace: str, wanted: Wanted) -> list[Pod]:
 
 
 def _step(node: Node, package: str, entries: Sequence[Entry], pods: Iterable[Pod], stage: Stage | None) -> Step | None:
-    """The step that runs, or ran last, of the package on the node."""
+    """Return the package's current or most recent step on the node."""
     return next((step for pod in _of_package(node, package, entries, pods, stage) if (step := _container(pod))), None)
 
 
 def _of_package(
     node: Node, package: str, entries: Sequence[Entry], pods: Iterable[Pod], stage: Stage | None
 ) -> list[Pod]:
-    """The package's pods on the node: that of its entry's run first, then the newest."""
+    """Return the package's pods on the node, newest first. Pods of the current run come before all others."""
     runs = {entry.run for entry in entries if entry.run}
     found: list[tuple[tuple[bool, str, str], Pod]] = []
     for pod in pods:
@@ -164,7 +166,7 @@ def _of_package(
 
 
 def _package_of(claimant: Job | Pod) -> str | None:
-    """The package that the annotation of a Job or pod names (CON-15)."""
+    """Return the package name from the annotation of a Job or pod (CON-15)."""
     try:
         return msgspec.json.decode(claimant.metadata.annotations.get(keys.ANNOTATION_PACKAGE, "{}"), type=_Named).name
     except msgspec.DecodeError:
@@ -176,7 +178,7 @@ class _Named(msgspec.Struct, frozen=True):
 
 
 def _container(pod: Pod) -> Step | None:
-    """The container that runs, else that failed last, else the work step: the one before the check."""
+    """Return the running container, else the last failed one, else the work step that precedes the check."""
     steps = pod.status.init_container_statuses
     for step in steps:
         if step.state.running is not None:
@@ -211,8 +213,8 @@ async def _print(session: Session, namespace: str, step: Step, *, follow: bool, 
         stream = await session.client.stream(path, query=query | {"follow": "true"})
     except InternalError as error:
         raise CommandFailed(
-            f"the API server cannot read the log of pod {pod.name} from the kubelet of node {node}: {error.message}; look whether the node "
-            f"is up. {_on_host(pod.labels.get(keys.LABEL_NAME, ''))}"
+            f"the API server cannot read the log of pod {pod.name} from the kubelet of node {node}: {error.message}; "
+            f"check that the node is up. {_on_host(pod.labels.get(keys.LABEL_NAME, ''))}"
         ) from error
     try:
         while chunk := await stream.chunk():
@@ -235,7 +237,7 @@ def _write(chunk: bytes) -> None:
 async def _follow(
     session: Session, namespace: str, wanted: Wanted, node: Node, step: Step, stage: Stage | None
 ) -> None:
-    """Follow one step after another, until the package or the requested stage is over on the node."""
+    """Follow one step after another, until the package or the requested stage has finished on the node."""
     seen: set[tuple[str, str, int]] = set()
     tail = wanted.tail
     while True:
@@ -268,7 +270,7 @@ async def _is_over(
     ]
     if any(entry.state is not State.ERRORING for entry in going):
         return False
-    # An entry is erroring while its Job still retries, too (LIF-11).
+    # An entry is also erroring while its Job is still retrying (LIF-11).
     failed = {
         claim.run
         for job in (await _jobs(session, namespace, wanted) if going else ())

@@ -15,7 +15,7 @@ from nodewright.words import counted
 
 
 async def uninstall(session: Session, package: str, name: str, *, yes: bool) -> int:
-    """Show what the uninstall affects, ask, and write the one field; return the exit code."""
+    """Show what the uninstall affects, ask for confirmation, and set `uninstall.apply`. Return the exit code."""
     cr = known(await session.nodewright(name))
     _check(cr, package)
     if cr.spec.packages[package].uninstall.apply:

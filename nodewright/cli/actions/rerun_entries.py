@@ -13,10 +13,10 @@ from nodewright.model.node_state import Entry, Stage, State
 
 
 def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force: bool) -> list[Entry]:
-    """Return what replaces the entries of a package that is to run again. Usually that is nothing.
+    """Return the entries to keep for a package that is rerun from the beginning. Usually there are none.
 
-    An entry stays where its absence would lose something: an upgrade that has not succeeded, the request to force
-    steps, or the fact that a package which can be uninstalled is on the host.
+    An entry is kept only if it records something that is still needed: an unfinished upgrade, the request to force
+    steps, or that a package with `uninstall.enabled` is installed on the host.
     """
     package = known.spec.packages.get(name)
     if package is None or is_to_go(known, name) or any(entry.stage.is_uninstall for entry in entries):
@@ -25,7 +25,7 @@ def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force
     older = [entry for entry in installed if _is_older(entry, package)]
     current = next((entry for entry in installed if entry.version == package.version), None)
     if current is None:
-        return [_forced_note(name, package)] if force and not older else []  # it would replace their upgrade
+        return [_forced_note(name, package)] if force and not older else []  # older versions upgrade instead
     if _needs_upgrade(current):
         stage = unfinished_stage(current) or Stage.UPGRADE
         return [*older, _restarted(known, current, stage, force=force)]
@@ -72,7 +72,7 @@ def sent_back(entry: Entry, stage: Stage, package: Package, *, generation: int, 
     back = msgspec.structs.replace(back, interrupt_pending=package.interrupt is not None)
     if not back.interrupt_pending and not back.config_keys:
         return back
-    # Under the previous resource ID an agent would find the interrupt finished on the host.
+    # Use a new resource ID. With the previous one, the agent would skip the interrupt as already finished.
     return msgspec.structs.replace(back, rerun_id=_token(f"{entry.rerun_id}/{entry.run}"))
 
 
@@ -90,7 +90,10 @@ def is_to_go(known: Known, name: str) -> bool:
 
 
 def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:
-    """An entry that is already at the stage gets another run; without one it would adopt the running Job (LIF-12a)."""
+    """Send the entry back to the stage (LIF-12a).
+
+    If the stage has already started, the entry gets a new run ID, so that it does not adopt the running Job.
+    """
     package = known.spec.packages[entry.name]
     back = sent_back(entry, stage, package, generation=known.object.metadata.generation, force=force)
     has_begun = bool(entry.run) and (entry.stage is stage or _needs_upgrade(entry))
@@ -98,7 +101,7 @@ def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entr
 
 
 def _forced_note(name: str, package: Package) -> Entry:
-    """An entry that only says that `apply` is due (LIF-12)."""
+    """Return a new entry that only records that a forced `apply` is due (LIF-12)."""
     return Entry(
         name=name,
         version=package.version,

@@ -26,6 +26,7 @@ from nodewright.model.node_state import Stage, State
 from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.times import rfc3339
 from nodewright.operator.caches import api_resources as resources
+from nodewright.words import counted
 
 _POLICY_KIND: Final = re.compile(r"(dp|deploymentpolicy|deploymentpolicies)(\.nodewright\.nvidia\.com)?")
 _HOLD_SECONDS: Final = 60.0
@@ -35,11 +36,11 @@ _HOLD_SECONDS_PER_NODE: Final = 0.1
 async def reset(
     session: Session, name: str, package: str | None, *, keeps_batch: bool, yes: bool, force: bool = False
 ) -> int:
-    """Remove node state everywhere, and let the rollout begin with its first batch again."""
+    """Remove the node state from all nodes, and restart the rollout at its first batch."""
     wanted, colon, version = (package or "").partition(":")
     if package is not None and (not wanted or (colon and not version)):
         raise WrongUsage(
-            f'--package "{package}": a package is wanted, or PACKAGE:VERSION; without --package all are reset'
+            f'--package "{package}": expected PACKAGE or PACKAGE:VERSION; omit --package to reset all packages'
         )
     found = await session.nodewright_or_none(name)
     cr = editable(found) if found is not None else None
@@ -49,23 +50,24 @@ async def reset(
     what = f"{package} runs again" if package else "all packages run again"
     planned: list[Change] = []
     if cr is not None and not keeps_batch:
-        # First, so that what the operator picks next is in the first batch of the new rollout.
+        # Reset the batches first, so that the next nodes that the operator selects start the new rollout.
         planned += batch_reset(cr.object, nodes)
     touched = [node for node in nodes if edit(node) is not None]
     planned += [reset_of(node, edit, name, cr, what) for node in touched]
     if cr is None and not touched:
-        raise CommandFailed(f'NodeWright "{name}" not found, and no node has anything of that name')
+        raise CommandFailed(f'NodeWright "{name}" not found, and no node has state for it')
     if cr is not None and wanted and wanted not in cr.spec.packages and not touched:
         raise CommandFailed(f'NodeWright "{name}" has no package "{wanted}": {_packages(cr)}')
     if cr is not None and version and not touched and cr.spec.packages[wanted].version != version:
         raise CommandFailed(
-            f'no node has {wanted} {version} of NodeWright "{name}", whose spec has {cr.spec.packages[wanted].version}'
+            f'no node has {wanted} {version} of NodeWright "{name}"; '
+            f"its spec has version {cr.spec.packages[wanted].version}"
         )
     if not touched:
         session.printer.note(
             f"no node has {'an entry of ' + package if package else 'node state'} of NodeWright {name}"
         )
-    question = f"Reset NodeWright {name} on {len(touched)} of {len(nodes)} nodes?"
+    question = f"Reset NodeWright {name} on {len(touched)} of {counted(len(nodes), 'node')}?"
     if not force:
         question = warn_of_skipped_steps(session, cr, touched, question, yes=yes)
     holding = _holding_batches(session, name, len(touched)) if cr is not None and len(touched) > 1 else None
@@ -129,11 +131,12 @@ async def _concerned(session: Session, name: str) -> list[NodeWrightObject]:
         return [found]
     if not await _is_policy(session, name):
         raise CommandFailed(
-            f'there is neither a NodeWright nor a DeploymentPolicy "{name}"; "kubectl get nodewrights,deploymentpolicies" lists them'
+            f'there is neither a NodeWright nor a DeploymentPolicy "{name}"; '
+            '"kubectl get nodewrights,deploymentpolicies" lists them'
         )
     users = [cr for cr in await session.nodewrights() if known(cr).spec.deployment_policy == name]
     if not users:
-        raise CommandFailed(f'no NodeWright names the DeploymentPolicy "{name}"')
+        raise CommandFailed(f'no NodeWright uses the DeploymentPolicy "{name}"')
     return users
 
 
@@ -177,7 +180,7 @@ def batch_reset(cr: NodeWrightObject, nodes: Iterable[Node]) -> list[Change]:
         msgspec.json.encode(cr),
         patch,
         "batch state reset",
-        ("the rollout begins with batch 1 again, and a stopped one goes on",),
+        ("the rollout restarts at batch 1, even if it has stopped",),
         subresource="status",
     )
     return [change] if patch(change.seen) else []
@@ -213,12 +216,12 @@ async def update_state(
     add: bool,
     yes: bool,
 ) -> int:
-    """Write stage and state of a package's entry on nodes."""
+    """Set the stage and state of a package's entry on nodes."""
     if not is_version(version):
-        raise WrongUsage(f"{version} is no version: 1.2.3 is one, without a leading v")
+        raise WrongUsage(f"{version} is not a valid version; use the form 1.2.3, without a leading v")
     if selector == "":
         raise WrongUsage(
-            '--selector "" selects every node; without --selector and --node all of the NodeWright are meant'
+            '--selector "" selects every node; omit --selector and --node to update all nodes of the NodeWright'
         )
     cr = editable(await session.nodewright(name))
     if add and package not in cr.spec.packages:
@@ -234,27 +237,27 @@ async def update_state(
     for node in nodes:
         entry = node_edits.readable(node, name).get(key)
         if entry is None and not add:
-            session.printer.note(f"node/{node.name} has no entry {key}; --add writes one")
+            session.printer.note(f"node/{node.name} has no entry {key}; use --add to create it")
         elif edit(node) is None:
-            session.printer.note(f"node/{node.name} is at {stage.value}/{state.value} already")
+            session.printer.note(f"node/{node.name} is already at {stage.value}/{state.value}")
         else:
             before = f"{entry.stage.value}/{entry.state.value}" if entry is not None else "nothing"
             effect = f"{key} from {before} to {stage.value}/{state.value}"
             planned.append(changes.of_node(node, edit, "updated", effect))
     if nodes and not planned and not any(key in node_edits.readable(node, name) for node in nodes):
-        raise CommandFailed(f'no node of NodeWright "{name}" that was asked for has an entry {key}; --add writes one')
-    question = f"Write the state of {key} on {len(planned)} of {len(asked)} nodes?"
+        raise CommandFailed(f'NodeWright "{name}" has no entry {key} on any of these nodes; use --add to create it')
+    question = f"Set the state of {key} on {len(planned)} of {counted(len(asked), 'node')}?"
     return await changes.carry_out(session, planned, question=question, yes=yes) or int(len(nodes) < len(asked))
 
 
 def word_of(kind: type[Stage] | type[State], word: str) -> Any:
-    """The stage or state of that name.
+    """Parse the name of a stage or a state.
 
     Raises:
-        WrongUsage: there is none.
+        WrongUsage: the name is not valid.
     """
     try:
         return kind(word)
     except ValueError:
         choices = ", ".join(each.value for each in kind)
-        raise WrongUsage(f'"{word}" is no {kind.__name__.lower()}: it is one of {choices}') from None
+        raise WrongUsage(f'"{word}" is not a valid {kind.__name__.lower()}; use one of {choices}') from None

@@ -37,7 +37,7 @@ def show(flags: Flags, *, client_only: bool, timeout: str) -> None:
 
 
 def _seconds(text: str) -> float:
-    """A duration as Go writes it, or plain seconds."""
+    """Parse a Go duration, such as `1m30s`, or a number of seconds."""
     from nodewright.api.durations import duration_seconds
 
     try:
@@ -45,7 +45,7 @@ def _seconds(text: str) -> float:
     except ValueError:
         seconds = 0.0
     if seconds <= 0:
-        raise WrongUsage(f"--timeout {text}: a duration above zero such as 10s or 1m is wanted")
+        raise WrongUsage(f"--timeout {text}: must be a duration above zero, such as 10s or 1m")
     return seconds
 
 

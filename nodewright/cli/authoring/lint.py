@@ -15,7 +15,7 @@ from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 
 PACKAGE_IN_IMAGE: Final = "skyhook-package"
-"""Where an image has the package (CON-21)."""
+"""The package's directory inside its image (CON-21)."""
 
 _NOT_OVERRIDDEN: Final = ("STEP_ROOT", "SKYHOOK_DIR")
 _SKIP_WHAT_IS_DONE: Final = ("apply", "post-interrupt")
@@ -25,12 +25,12 @@ _MODES: Final = "modes."
 
 
 class Severity(StrEnum):
-    """How bad a finding is."""
+    """The severity of a finding."""
 
     ERROR = "error"
-    """It fails on a node."""
+    """The package would fail on a node."""
     WARNING = "warning"
-    """It may not do what its author thinks."""
+    """The package may not do what its author intends."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,7 @@ class Finding:
 
 
 class NoPackageError(Exception):
-    """There is no package in the directory that was named."""
+    """The given directory contains no package."""
 
 
 def package_directory(directory: Path) -> Path:
@@ -56,8 +56,8 @@ def package_directory(directory: Path) -> Path:
         if (each / config.FILE).is_file():
             return each
     raise NoPackageError(
-        f"{directory} is no package: neither {config.FILE} nor {PACKAGE_IN_IMAGE}/{config.FILE} is in it "
-        "(`nodewright package new NAME` makes one)"
+        f"{directory} is not a package: it has neither {config.FILE} nor {PACKAGE_IN_IMAGE}/{config.FILE}; "
+        "create a package with `nodewright package new NAME`"
     )
 
 
@@ -85,7 +85,7 @@ def _without_doubles(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     names = [name for name, _ in pairs]
     for name in names:
         if names.count(name) > 1:
-            raise ValueError(f"{name!r} is there twice")
+            raise ValueError(f"the key {name!r} appears twice")
     return dict(pairs)
 
 
@@ -101,7 +101,9 @@ def _unknown(document: Mapping[str, Any]) -> Iterator[Finding]:
         for name in found:
             if name not in known:
                 meant = difflib.get_close_matches(name, known, n=1)
-                yield _warning(f"{path}{name}", "nobody reads it" + (f"; {meant[0]} is meant?" if meant else ""))
+                yield _warning(
+                    f"{path}{name}", "unknown field is ignored" + (f"; did you mean {meant[0]}?" if meant else "")
+                )
 
 
 def _names(document: Mapping[str, Any]) -> Iterator[Finding]:
@@ -109,22 +111,25 @@ def _names(document: Mapping[str, Any]) -> Iterator[Finding]:
     for stage in STAGES:
         if modes.get(stage) and not modes.get(stage + CHECK):
             yield _warning(
-                f"{_MODES}{stage}{CHECK}", f"there is none: {stage} counts as complete when its programs end well"
+                f"{_MODES}{stage}{CHECK}",
+                f"has no steps, so {stage} counts as complete as soon as its programs succeed",
             )
     if modes.get(INTERRUPT):
-        yield _warning(f"{_MODES}{INTERRUPT}", "its steps never run: the NodeWright says what an interrupt does")
+        yield _warning(f"{_MODES}{INTERRUPT}", "its steps never run: the NodeWright defines the interrupt")
     for mode, steps in modes.items():
         names = [step["name"] for step in steps]
         for name in sorted({name for name in names if names.count(name) > 1}):
-            yield _warning(f"{_MODES}{mode}", f"several steps are called {name}: their logs are kept as one's")
+            yield _warning(
+                f"{_MODES}{mode}", f"several steps are named {name}, so their logs are stored under the same name"
+            )
         if mode not in _SKIP_WHAT_IS_DONE:
             continue
         seen: list[Any] = []
         for index, step in enumerate(steps):
             same = (step["path"], step.get("arguments", []), step.get("returncodes", [0]))
             if same in seen and not step.get("idempotence", False):
-                text = "a step before has the same path, arguments and returncodes, so this one is skipped"
-                yield _error(f"{_MODES}{mode}[{index}]", f"{text}; give it another argument")
+                text = "an earlier step has the same path, arguments and returncodes, so this one is skipped"
+                yield _error(f"{_MODES}{mode}[{index}]", f"{text}; give it different arguments")
             seen.append(same)
 
 
@@ -149,32 +154,32 @@ def _steps(package: Path, modes: Mapping[str, Sequence[Mapping[str, Any]]]) -> I
 def _program(path: Path, name: str, where: str) -> Iterator[Finding]:
     file = f"{config.STEPS_DIR}/{name}"
     if not path.is_file():
-        yield _error(where, f"{file} is not there")
+        yield _error(where, f"{file} does not exist")
         return
     mode = path.stat().st_mode
     if not mode & stat.S_IXUSR:
-        yield _error(file, f"is not executable: chmod +x {file}")
+        yield _error(file, f"is not executable; run: chmod +x {file}")
     if mode & stat.S_IWOTH:
-        yield _warning(file, f"everybody may write to it: chmod o-w {file}")
+        yield _warning(file, f"is world-writable; run: chmod o-w {file}")
     with path.open("rb") as opened:
         start = opened.read(256)
     first = start.partition(b"\n")[0]
     if not start.startswith((b"#!", _ELF)):
-        yield _error(file, "is no program: a script begins with a line such as #!/bin/sh")
+        yield _error(file, "is not a program; start a script with a line such as #!/bin/sh")
     elif start.startswith(b"#!") and first.endswith(b"\r"):
-        yield _error(file, "has line ends of Windows, so its interpreter is not found")
+        yield _error(file, "has Windows line endings, so its interpreter is not found; convert them to LF")
 
 
 def _image(root: Path) -> Iterator[Finding]:
-    """What the init container needs of the image to copy the package onto the host (CON-18)."""
+    """Check that the image has the programs that the init container needs to copy the package (CON-18)."""
     host = Host(str(root))
     try:
         if not host.path("/bin/sh").is_file():
-            yield _error("/bin/sh", "the image has none, and its init container runs in it")
+            yield _error("/bin/sh", "is missing from the image; the init container needs this shell")
         for program in _PROGRAMS_OF_INIT:
             places = (f"/bin/{program}", f"/usr/bin/{program}", f"/usr/local/bin/{program}")
             if not any(host.path(place).is_file() for place in places):
-                yield _error(program, "the image has none, and its init container copies the package with it")
+                yield _error(program, "is missing from the image; the init container needs it to copy the package")
     except AgentError as error:
         yield _error(str(root), str(error))
 

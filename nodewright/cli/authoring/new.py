@@ -17,12 +17,12 @@ class CannotMakeError(Exception):
 
 
 def make(name: str, where: Path) -> Path:
-    """Makes the directory `name` in `where` with a package of that name; returns it."""
+    """Create the package `name` in a new subdirectory of `where`, and return that directory."""
     if not PACKAGE_NAME.fullmatch(name):
-        raise CannotMakeError(f"{name!r} cannot name a package in a NodeWright: it must match ^{PACKAGE_NAME.pattern}$")
+        raise CannotMakeError(f"{name!r} is not a valid package name: it must match ^{PACKAGE_NAME.pattern}$")
     target = where / name
     if target.exists():
-        raise CannotMakeError(f"{target} is there already")
+        raise CannotMakeError(f"{target} already exists")
     for source in sorted(path for path in _SKELETON.rglob("*") if path.is_file()):
         relative = str(source.relative_to(_SKELETON)).replace(_PLACEHOLDER, name)
         file = target / relative

@@ -57,7 +57,7 @@ class CannotRunError(Exception):
 
 @dataclass(frozen=True)
 class Trial:
-    """What to run, and with what."""
+    """The package and stage to run, and their inputs."""
 
     directory: Path
     root: Path
@@ -76,7 +76,7 @@ def run(trial: Trial) -> int:
     trial.root.mkdir(parents=True, exist_ok=True)
     host = Host(str(trial.root))
     if host.is_this_one:
-        raise CannotRunError("--root / is this machine: name a directory that plays the host")
+        raise CannotRunError("--root / would change this machine; choose a directory to use as the host's root")
     name = f"{read.name}-{read.version}"
     copy_dir = f"{STATE}/{name}"
     shutil.rmtree(host.path(copy_dir), ignore_errors=True)
@@ -114,9 +114,9 @@ def _entering(host: Host, *, on_host: bool) -> Iterator[str] | Sequence[str]:
         return ()
     if not _may_unshare():
         raise CannotRunError(
-            f"{host.root} cannot be entered: that takes root"
-            + ("" if own else ", and a root file system in it, such as that of an unpacked image")
-            + "; without either it takes `unshare` and user namespaces, which this machine does not allow"
+            f"{host.root} cannot be used as the host: chroot requires either root privileges"
+            + ("" if own else " and a root file system in that directory (such as an unpacked image)")
+            + ", or `unshare` with user namespaces, which this machine does not allow"
         )
     return _NAMESPACES if own else (*_NAMESPACES, "sh", "-c", _BORROW, "sh", str(host.root))
 

@@ -100,7 +100,7 @@ async def permissions(target: Installation) -> Result:
         return bool(msgspec.json.decode(response.body)["status"].get("allowed"))
 
     needed = list(_needed_permissions(target))
-    allowed = [await is_allowed(needed[0])]  # a user who may not ask finds out with one request
+    allowed = [await is_allowed(needed[0])]  # if reviews are forbidden, fail after one request
     allowed += await asyncio.gather(*map(is_allowed, needed[1:]))
     denied = [_describe(each) for each, granted in zip(needed, allowed, strict=True) if not granted]
     if denied:
@@ -133,7 +133,9 @@ async def pod_security(target: Installation) -> Result:
     try:
         namespace = msgspec.json.decode(await target.session.client.get(_NAMESPACE, name, timeout=TIMEOUT))
     except Absent:
-        return Result(Verdict.FAILED, f"namespace {name} does not exist", Fix("name the operator's namespace with -n"))
+        return Result(
+            Verdict.FAILED, f"namespace {name} does not exist", Fix("specify the operator's namespace with -n")
+        )
     level = namespace["metadata"].get("labels", {}).get(_ENFORCE)
     fix = Fix("allow privileged pods there:", f"kubectl label namespace {name} {_ENFORCE}=privileged --overwrite")
     if level is None:

@@ -12,7 +12,7 @@ from nodewright.operator.caches.api_resources import NODE
 
 
 async def maintenance_policies(target: Installation) -> Result | None:
-    """Check that each policy is valid and selects a node, and that the windows of every node have an opening."""
+    """Check that each policy is valid and selects a node, and that the windows that apply to each node overlap."""
     policies = [each.policy for each in await read_policies(target.session)]
     if not policies:
         return None
@@ -25,7 +25,7 @@ async def maintenance_policies(target: Installation) -> Result | None:
     for group in groups:
         if next_common_window([each.calendar for each in group], time.time()) is None:
             names = [each.name for each in group if each.calendar.windows]
-            message = f"{', '.join(names)} select the same nodes, but their windows have no common opening"
+            message = f"{', '.join(names)} select the same nodes, but their windows never overlap"
             return Result(Verdict.FAILED, message, _edit(names[0]))
     for policy in policies:
         if not any(policy in group for group in groups):

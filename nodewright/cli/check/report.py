@@ -58,7 +58,7 @@ async def _deployment(session: Session, namespace: str) -> dict[str, Any] | None
 
 
 async def _run(check: Check, target: Installation) -> Result | None:
-    """A request that fails ends only its own check."""
+    """Run one check. A failed request affects only the result of this check."""
     try:
         return await check(target)
     except Forbidden as error:

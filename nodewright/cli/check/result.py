@@ -1,4 +1,4 @@
-"""What a check looks at, and what it returns."""
+"""The input and the result of a check."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -8,12 +8,12 @@ from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of, g
 
 Nodes = Annotated[
     list[str],
-    typer.Argument(metavar="NODE|REGEX", help="Names of nodes, or regular expressions that match whole names."),
+    typer.Argument(metavar="NODE|REGEX", help="Node names, or regular expressions that match whole names."),
 ]
 
 
 def approve(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Approve the batch that a rollout waits at, for its current revision.
+    """Let a rollout that is waiting for approval continue. The approval applies only to the current revision.
 
     Example: kubectl nodewright approve gpu-driver
     """
@@ -24,7 +24,7 @@ def approve(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> N
 
 
 def retry(context: typer.Context, name: NodeWrightName, nodes: Nodes, yes: Yes = False) -> None:
-    """Run the health checks of failed nodes again. No package runs again.
+    """Rerun the health checks on failed nodes. Packages are not rerun.
 
     Example: kubectl nodewright health retry gpu-driver gpu-07
     """
@@ -35,7 +35,7 @@ def retry(context: typer.Context, name: NodeWrightName, nodes: Nodes, yes: Yes =
 
 
 def accept(context: typer.Context, name: NodeWrightName, nodes: Nodes, yes: Yes = False) -> None:
-    """Count nodes as healthy whatever their checks say. They are uncordoned and do not soak.
+    """Mark nodes as healthy regardless of their health checks. They are uncordoned and skip the soak.
 
     Example: kubectl nodewright health accept gpu-driver gpu-07
     """
@@ -48,7 +48,7 @@ def accept(context: typer.Context, name: NodeWrightName, nodes: Nodes, yes: Yes 
 def register(app: typer.Typer) -> None:
     """Add the command and the group."""
     app.command(cls=PluginCommand)(approve)
-    health = group("Retry or waive the health checks of nodes.", "kubectl nodewright health retry gpu-driver gpu-07")
+    health = group("Retry or override the health checks of nodes.", "kubectl nodewright health retry gpu-driver gpu-07")
     for command in (retry, accept):
         health.command(cls=PluginCommand)(command)
     app.add_typer(health, name="health")

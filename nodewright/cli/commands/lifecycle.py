@@ -9,7 +9,7 @@ from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of, g
 
 
 def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Stop a NodeWright, and every later one on its nodes; running stages are suspended.
+    """Pause a NodeWright. Its running stages are suspended, and later NodeWrights on the same nodes wait for it.
 
     Example: kubectl nodewright pause gpu-tuning
     """
@@ -17,7 +17,7 @@ def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> Non
 
 
 def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Continue a paused NodeWright, or one that is halted by failed nodes that no longer exist.
+    """Resume a paused NodeWright. This also resumes a rollout that is halted by failed nodes that no longer exist.
 
     Example: kubectl nodewright resume gpu-tuning
     """
@@ -28,7 +28,7 @@ def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> No
 
 
 def disable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Take a NodeWright out of the order: it starts nothing new, later ones go on without it.
+    """Disable a NodeWright. It starts no new work, and later NodeWrights continue without waiting for it.
 
     Example: kubectl nodewright disable gpu-tuning
     """
@@ -36,7 +36,7 @@ def disable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> N
 
 
 def enable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Put a disabled NodeWright back into the order.
+    """Enable a disabled NodeWright. It takes its place in the priority order again.
 
     Example: kubectl nodewright enable gpu-tuning
     """
@@ -54,8 +54,8 @@ _COMMANDS: tuple[Callable[..., Any], ...] = (pause, resume, disable, enable)
 
 
 def register(app: typer.Typer) -> None:
-    """Add the commands, and the group that has them again."""
-    again = group("Pause, resume, disable and enable a NodeWright.", "kubectl nodewright lifecycle pause gpu-tuning")
+    """Add the commands at the top level and under `lifecycle`."""
+    again = group("Pause, resume, disable or enable a NodeWright.", "kubectl nodewright lifecycle pause gpu-tuning")
     for command in _COMMANDS:
         app.command(cls=PluginCommand)(command)
         again.command(cls=PluginCommand)(command)

@@ -1,4 +1,4 @@
-"""`lint`: manifests are checked without a cluster (CLI-9)."""
+"""`lint`: checks manifests without a cluster (CLI-9)."""
 
 from enum import StrEnum
 from typing import Annotated
@@ -9,7 +9,7 @@ from nodewright.cli.flags import OfflineCommand, flags_of, format_of
 
 
 class LintFormat(StrEnum):
-    """What comes out on standard output."""
+    """The values of `--output`."""
 
     TEXT = "text"
     TABLE = "table"
@@ -23,17 +23,17 @@ def lint(
     context: typer.Context,
     files: Annotated[
         list[str],
-        typer.Argument(help="Manifests; a directory stands for its files, - for standard input.", metavar="FILE"),
+        typer.Argument(help="Manifest files or directories, or - for standard input.", metavar="FILE"),
     ],
     output: Annotated[
         LintFormat | None,
-        typer.Option("--output", "-o", help="What to print: text, unless given; github makes annotations of a CI run."),
+        typer.Option("--output", "-o", help="Output format; github prints GitHub Actions annotations. Default: text."),
     ] = None,
-    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also say what was looked at and left out.")] = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also show notes, such as skipped objects.")] = False,
 ) -> None:
-    """Check manifests without a cluster: everything that admission would refuse or warn about, with line and column.
+    """Check manifests without a cluster. Reports admission errors and warnings, with line and column.
 
-    Exit code 0: no fault; 1: faults; 2: usage. Warnings are no faults.
+    Exit codes: 0 if there are no errors (warnings are allowed), 1 if there are errors, 2 for invalid usage.
 
     Example: kubectl kustomize deploy | kubectl nodewright lint -
     """

@@ -6,7 +6,9 @@ from nodewright.cli.flags import PluginCommand, flags_of, group
 
 
 def check(context: typer.Context) -> None:
-    """Show what taking over each legacy object and each node would do, and what would hold it; exit code 1 if something would.
+    """Preview the migration of each legacy object and each node.
+
+    Exits with 1 if anything would block the migration.
 
     Example: kubectl nodewright migrate check
     """
@@ -17,7 +19,7 @@ def check(context: typer.Context) -> None:
 
 
 def status(context: typer.Context) -> None:
-    """Show how far each mirrored NodeWright is: mirrored, taken over, old copies removed.
+    """Show the migration progress of each mirrored NodeWright: mirrored, taken over, or old copies removed.
 
     Example: kubectl nodewright migrate status
     """
@@ -28,7 +30,9 @@ def status(context: typer.Context) -> None:
 
 
 def rollback_check(context: typer.Context) -> None:
-    """Show whether the old operator could be put back now and would find its nodes as they are; exit code 1 if not.
+    """Check whether you can roll back to the old operator.
+
+    A rollback is possible if the old operator's records still match the nodes. Exits with 1 if it is not.
 
     Example: kubectl nodewright migrate rollback-check
     """
@@ -41,7 +45,8 @@ def rollback_check(context: typer.Context) -> None:
 def register(app: typer.Typer) -> None:
     """Add the group."""
     commands = group(
-        "Look at a migration from skyhook.nvidia.com. Nothing is written.", "kubectl nodewright migrate check"
+        "Inspect a migration from skyhook.nvidia.com. These commands change nothing.",
+        "kubectl nodewright migrate check",
     )
     commands.command(cls=PluginCommand)(check)
     commands.command(cls=PluginCommand)(status)

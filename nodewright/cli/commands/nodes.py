@@ -9,15 +9,16 @@ from nodewright.cli.flags import OfNodeWright, PluginCommand, Yes, bare_name, fl
 
 Nodes = Annotated[
     list[str],
-    typer.Argument(metavar="NODE|REGEX", help="Names of nodes, or regular expressions that match whole names."),
+    typer.Argument(metavar="NODE|REGEX", help="Node names, or regular expressions that match whole names."),
 ]
 Selector = Annotated[
-    str | None, typer.Option("--selector", "-l", metavar="LABELS", help="Only nodes with these labels.")
+    str | None,
+    typer.Option("--selector", "-l", metavar="LABELS", help="Show only nodes that match this label selector."),
 ]
 
 
 def list_(context: typer.Context, nodewright: OfNodeWright, selector: Selector = None) -> None:
-    """List the nodes of a NodeWright with how far each is.
+    """List the nodes of a NodeWright and their progress.
 
     Example: kubectl nodewright node list --nodewright gpu-tuning
     """
@@ -33,15 +34,15 @@ def status(
         list[str] | None,
         typer.Argument(
             metavar="NODE|REGEX",
-            help="Names of nodes, or regular expressions that match whole names; all unless given.",
+            help="Node names, or regular expressions that match whole names. Default: all nodes.",
         ),
     ] = None,
     nodewright: Annotated[
-        str | None, typer.Option("--nodewright", metavar="NAME", help="Only this NodeWright.", callback=bare_name)
+        str | None, typer.Option("--nodewright", metavar="NAME", help="Show only this NodeWright.", callback=bare_name)
     ] = None,
     selector: Selector = None,
 ) -> None:
-    """Show nodes with what every NodeWright makes of them, and who cordoned them.
+    """Show the status of nodes for each NodeWright. With -o wide, also show which NodeWrights cordoned them.
 
     Example: kubectl nodewright node status 'gpu-0[0-9]+' --nodewright gpu-tuning -o wide
     """
@@ -54,7 +55,7 @@ def status(
 def reset(
     context: typer.Context, wanted: Nodes, nodewright: OfNodeWright, yes: Yes = False, force: Force = False
 ) -> None:
-    """Remove a NodeWright's node state on nodes, so that all its packages run there again.
+    """Run all packages of a NodeWright again on the given nodes. This removes its node state from them.
 
     Example: kubectl nodewright node reset gpu-07 --nodewright gpu-tuning
     """
@@ -70,7 +71,7 @@ def reset(
 
 
 def ignore(context: typer.Context, wanted: Nodes) -> None:
-    """Let every NodeWright leave nodes alone, until unignore; what runs there goes on.
+    """Exclude nodes from all NodeWrights until you unignore them. Stages that are already running continue.
 
     Example: kubectl nodewright node ignore gpu-07
     """
@@ -78,7 +79,7 @@ def ignore(context: typer.Context, wanted: Nodes) -> None:
 
 
 def unignore(context: typer.Context, wanted: Nodes) -> None:
-    """Let NodeWrights work on nodes again, where they stopped.
+    """Stop ignoring nodes. NodeWrights continue on them where they left off.
 
     Example: kubectl nodewright node unignore gpu-07
     """
@@ -94,7 +95,7 @@ def _label(context: typer.Context, wanted: list[str], *, ignored: bool) -> None:
 
 def register(app: typer.Typer) -> None:
     """Add the group."""
-    node = group("Show nodes, reset them, and leave them alone.", "kubectl nodewright node status gpu-07")
+    node = group("Show, reset or ignore nodes.", "kubectl nodewright node status gpu-07")
     node.command("list", cls=PluginCommand)(list_)
     for command in (status, reset, ignore, unignore):
         node.command(cls=PluginCommand)(command)

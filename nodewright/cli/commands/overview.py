@@ -26,7 +26,7 @@ def status(
 def check(context: typer.Context) -> None:
     """Check the installation: Kubernetes version, CRDs, operator, webhooks, RBAC and Pod Security.
 
-    Each problem is shown with its fix. Nothing is changed. Exit code 0: no check failed; 1: a check failed.
+    Each problem is shown with its fix. Nothing is changed. Exits with 1 if a check fails.
 
     Example: kubectl nodewright check
     """

@@ -7,7 +7,7 @@ from typing import Annotated, Final, NoReturn
 import typer
 
 from nodewright.cli.flags import OwnCommand, group
-from nodewright.words import printable
+from nodewright.words import counted, printable
 
 _GROUP: Final = "package"
 _USAGE: Final = 2
@@ -16,12 +16,12 @@ _USAGE: Final = 2
 def _named(text: str) -> Path:
     """Parse a path. An empty one, such as an unset variable, is rejected instead of meaning the current directory."""
     if not text:
-        raise typer.BadParameter("it is empty; . is the current directory")
+        raise typer.BadParameter("the path is empty; use . for the current directory")
     return Path(text)
 
 
 class Stage(StrEnum):
-    """A stage that steps of a package can be for."""
+    """A stage for which a package can define steps."""
 
     APPLY = "apply"
     CONFIG = "config"
@@ -33,12 +33,12 @@ class Stage(StrEnum):
 def lint(
     directory: Annotated[
         Path,
-        typer.Argument(metavar="DIR", help="A package, or the unpacked root file system of its image.", parser=_named),
+        typer.Argument(metavar="DIR", help="A package directory, or its image's unpacked file system.", parser=_named),
     ],
 ) -> None:
-    """Check a package: its config.json, the programs it names, their modes.
+    """Check a package for errors. This covers config.json, the programs that it names, and their file modes.
 
-    Exit code 0: nothing that fails on a node; 1: errors; 2: no package there.
+    Exit codes: 0 if there are no errors (warnings are allowed), 1 if there are errors, 2 if DIR is not a package.
 
     Example: nodewright package lint ./tuning
     """
@@ -51,15 +51,15 @@ def lint(
     for finding in findings:
         typer.echo(printable(str(finding), one_line=True))
     errors = sum(finding.severity is action.Severity.ERROR for finding in findings)
-    typer.echo(printable(f"{directory}: {errors} errors, {len(findings) - errors} warnings"))
+    typer.echo(printable(f"{directory}: {counted(errors, 'error')}, {counted(len(findings) - errors, 'warning')}"))
     raise typer.Exit(1 if errors else 0)
 
 
 def new(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The package; a directory of that name is made.")],
-    into: Annotated[Path, typer.Option(metavar="DIR", help="Where to make it.")] = Path(),
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the package and of its new directory.")],
+    into: Annotated[Path, typer.Option(metavar="DIR", help="The parent directory of the new package.")] = Path(),
 ) -> None:
-    """Make a package that works, with a test, to be changed into the one you want.
+    """Create a working example package, with a test, to start from.
 
     Example: nodewright package new tuning
     """
@@ -69,35 +69,35 @@ def new(
         made = action.make(name, into)
     except (action.CannotMakeError, OSError) as error:
         _refuse(error)
-    typer.echo(f"{made} is made. Try it: {made.resolve()}/test.sh")
+    typer.echo(f"Created {made}. Test it: {made.resolve()}/test.sh")
 
 
 def run(
     directory: Annotated[
         Path,
-        typer.Argument(metavar="DIR", help="A package, or the unpacked root file system of its image.", parser=_named),
+        typer.Argument(metavar="DIR", help="A package directory, or its image's unpacked file system.", parser=_named),
     ],
     root: Annotated[
         Path,
         typer.Option(
             metavar="DIR",
-            help="A directory that plays the host; one without a /bin/sh borrows this machine's programs.",
+            help="The directory to use as the host's root. If it has no /bin/sh, this machine's programs are used.",
             parser=_named,
         ),
     ],
-    stage: Annotated[Stage, typer.Option(help="What to run, with its check.")] = Stage.APPLY,
+    stage: Annotated[Stage, typer.Option(help="The stage to run. Its check runs after it.")] = Stage.APPLY,
     env: Annotated[
         list[str] | None,
-        typer.Option(metavar="NAME=VALUE", help="Of the package's env. Repeatable.", show_default=False),
+        typer.Option(metavar="NAME=VALUE", help="Set a variable of the package's env. Repeatable.", show_default=False),
     ] = None,
     config: Annotated[
         list[str] | None,
-        typer.Option(metavar="KEY=FILE", help="Of the package's configMap. Repeatable.", show_default=False),
+        typer.Option(metavar="KEY=FILE", help="Add a file to the package's configMap. Repeatable.", show_default=False),
     ] = None,
 ) -> None:
-    """Run a stage of a package and its check as on a node, in a directory that plays the host.
+    """Run a package's stage and its check locally. They run as on a node, with a directory as the host's root.
 
-    Exit code 0: both succeeded; 1: a step failed; 2: usage.
+    Exit codes: 0 if both succeed, 1 if a step fails, 2 for invalid usage.
 
     Example: nodewright package run ./tuning --root /tmp/host --stage config --config tuning.conf=./tuning.conf
     """
@@ -126,7 +126,7 @@ def register(app: typer.Typer) -> None:
     """Add the commands to the group `package`, creating it if necessary."""
     package = next((each.typer_instance for each in app.registered_groups if each.name == _GROUP), None)
     if package is None:
-        package = group("Write packages and try them.", "nodewright package new tuning")
+        package = group("Create and test packages.", "nodewright package new tuning")
         app.add_typer(package, name=_GROUP)
     for command in (lint, new, run):
         package.command(cls=OwnCommand)(command)
@@ -137,7 +137,7 @@ def _pairs(option: str, given: list[str] | None) -> dict[str, str]:
     for each in given or ():
         name, equals, value = each.partition("=")
         if not name or not equals:
-            _refuse(f"{option} {each}: NAME=VALUE is expected")
+            _refuse(f"{option} {each}: expected NAME=VALUE")
         pairs[name] = value
     return pairs
 

@@ -9,13 +9,13 @@ from nodewright.cli.flags import OfNodeWright, PluginCommand, Yes, flags_of, gro
 PackageName = Annotated[str, typer.Argument(metavar="PACKAGE", help="The package's name in the spec.")]
 OnNodes = Annotated[
     list[str] | None,
-    typer.Option("--node", metavar="NODE|REGEX", help="Only these nodes; repeatable, or separated by commas."),
+    typer.Option("--node", metavar="NODE|REGEX", help="Show only these nodes. Repeatable or comma-separated."),
 ]
 Force = Annotated[bool, typer.Option("--force", help="Also run the steps that already succeeded on the host.")]
 
 
 def status(context: typer.Context, package: PackageName, nodewright: OfNodeWright, node: OnNodes = None) -> None:
-    """Show stage, state and restarts of a package on each node; -o wide adds image, SHA and Job.
+    """Show a package's stage, state and restarts on each node. With -o wide, also show its image, SHA and Job.
 
     Example: kubectl nodewright package status drivers --nodewright gpu-tuning -o wide
     """
@@ -37,16 +37,16 @@ def rerun(
     nodewright: OfNodeWright,
     node: Annotated[
         list[str],
-        typer.Option("--node", metavar="NODE|REGEX", help="On these nodes; repeatable, or separated by commas."),
+        typer.Option("--node", metavar="NODE|REGEX", help="The nodes to rerun on. Repeatable or comma-separated."),
     ],
     stage: Annotated[
         str | None,
-        typer.Option(metavar="STAGE", help="From this stage: apply, config, interrupt or post-interrupt."),
+        typer.Option(metavar="STAGE", help="The stage to start from: apply, config, interrupt or post-interrupt."),
     ] = None,
     yes: Yes = False,
     force: Force = False,
 ) -> None:
-    """Run a package again on nodes, from its beginning or from a stage.
+    """Run a package again on the given nodes, from the beginning or from a stage.
 
     Example: kubectl nodewright package rerun drivers --nodewright gpu-tuning --node gpu-07 --stage config
     """
@@ -67,15 +67,15 @@ def logs(
     package: PackageName,
     nodewright: OfNodeWright,
     node: Annotated[
-        str | None, typer.Option(metavar="NODE", help="On this node; needed only where several ran.")
+        str | None, typer.Option(metavar="NODE", help="The node. Default: the one with the most recent step.")
     ] = None,
-    stage: Annotated[str | None, typer.Option(metavar="STAGE", help="Of this stage; the latest unless given.")] = None,
+    stage: Annotated[str | None, typer.Option(metavar="STAGE", help="The stage. Default: the latest one.")] = None,
     follow: Annotated[
-        bool, typer.Option("--follow", "-f", help="Go on as lines come, across attempts and stages.")
+        bool, typer.Option("--follow", "-f", help="Stream the log, including later attempts and stages.")
     ] = False,
-    tail: Annotated[int | None, typer.Option(metavar="LINES", min=0, help="Only this many of the last lines.")] = None,
+    tail: Annotated[int | None, typer.Option(metavar="LINES", min=0, help="Print only the last LINES lines.")] = None,
 ) -> None:
-    """Print the log of the step that runs, or ran last, also after the stage ended.
+    """Print the log of a package's current or most recent step. This also works after the stage has ended.
 
     Example: kubectl nodewright package logs drivers --nodewright gpu-tuning --node gpu-07 -f
     """
@@ -95,7 +95,7 @@ def logs(
 
 
 def uninstall(context: typer.Context, package: PackageName, nodewright: OfNodeWright, yes: Yes = False) -> None:
-    """Uninstall a package from every node: sets uninstall.apply, and the operator rolls the uninstall out in batches.
+    """Uninstall a package from every node. This sets uninstall.apply, and the operator then uninstalls in batches.
 
     Example: kubectl nodewright package uninstall drivers --nodewright gpu-tuning
     """

@@ -14,7 +14,7 @@ Manifests = Annotated[
         "--filename",
         "-f",
         metavar="FILE",
-        help="The manifest; a directory stands for its files, - for standard input. Repeatable.",
+        help="A manifest file or directory, or - for standard input. Repeatable.",
     ),
 ]
 
@@ -22,9 +22,12 @@ Manifests = Annotated[
 def explain(
     context: typer.Context,
     name: NodeWrightName,
-    node: Annotated[str | None, typer.Argument(metavar="NODE", help="Only this node, in full.")] = None,
+    node: Annotated[str | None, typer.Argument(metavar="NODE", help="Show only this node, in detail.")] = None,
 ) -> None:
-    """Say why nothing happens: what holds each node that is not complete, since when, what releases it, and what to type.
+    """Explain why a rollout is not progressing.
+
+    For each node that is not complete, shows what it is waiting for, since when, what unblocks it, and which command
+    to run.
 
     Example: kubectl nodewright explain gpu-tuning gpu-07
     """
@@ -38,10 +41,17 @@ def plan(
     context: typer.Context,
     files: Manifests,
     simulate: Annotated[
-        bool, typer.Option("--simulate", help="Also play it on a copy of the cluster's nodes and pods, and give times.")
+        bool,
+        typer.Option(
+            "--simulate",
+            help="Also estimate times by simulating the rollout on a copy of the cluster's nodes and pods.",
+        ),
     ] = False,
 ) -> None:
-    """Say what applying a manifest would do: batches, stages, interrupts, cordons, held configuration; nothing is written.
+    """Preview the rollout that applying a manifest would start.
+
+    Shows the batches, stages, interrupts and cordons, and any configuration change that would have to wait. Nothing is
+    changed.
 
     Example: kubectl nodewright plan -f gpu-tuning.yaml
     """
@@ -60,7 +70,7 @@ def diff(
     context: typer.Context,
     files: Manifests,
 ) -> None:
-    """Show what a manifest would change: its changed fields, and which stages would run on which nodes.
+    """Compare a manifest with the cluster. Shows the changed fields, and which stages would run on which nodes.
 
     Example: kubectl nodewright diff -f gpu-tuning.yaml
     """
@@ -73,13 +83,13 @@ def diff(
 def watch(
     context: typer.Context,
     name: Annotated[
-        str | None, typer.Argument(metavar="NAME", help="The NodeWright; all of them unless given.", callback=bare_name)
+        str | None, typer.Argument(metavar="NAME", help="The NodeWright to watch. Default: all.", callback=bare_name)
     ] = None,
     web: Annotated[
-        bool, typer.Option("--web", help="Also draw it live in a browser: prints a link that ends with this command.")
+        bool, typer.Option("--web", help="Also serve a live web page while this command runs, and print its URL.")
     ] = False,
 ) -> None:
-    """Watch a rollout until it is complete: bars, batches, failing nodes, rate and time left.
+    """Watch a rollout until it is complete. Shows progress bars, batches, failing nodes, the rate and the time left.
 
     Example: kubectl nodewright watch gpu-tuning --web
     """
@@ -93,10 +103,13 @@ def report(
     context: typer.Context,
     name: NodeWrightName,
     file: Annotated[
-        str, typer.Option("--to", metavar="FILE.html", help="Where to; - is standard output. Default: NAME.html.")
+        str,
+        typer.Option(
+            "--to", metavar="FILE.html", help="The file to write, or - for standard output. Default: NAME.html."
+        ),
     ] = "",
 ) -> None:
-    """Draw a rollout as one page: which stages ran when on which node, batches, and what waits for what.
+    """Write an HTML report of a rollout. It shows a timeline of each node's stages, the batches and the blockers.
 
     Example: kubectl nodewright report gpu-tuning -o rollout.html
     """
@@ -107,10 +120,10 @@ def report(
 
 
 class ReportCommand(PluginCommand):
-    """`-o FILE.html` is where the page goes, since no format of `-o` ends so."""
+    """Accepts `-o FILE.html` as the output file. This is unambiguous, since no output format ends in `.html`."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the arguments, treating such an `-o` as `--to`."""
+        """Parse the arguments, treating `-o FILE.html` as `--to`."""
         return super().parse_args(ctx, _with_file(args))
 
 

@@ -12,15 +12,16 @@ def reset(
     context: typer.Context,
     name: NodeWrightName,
     package: Annotated[
-        str | None, typer.Option(metavar="PACKAGE[:VERSION]", help="Only this package, in this version.")
+        str | None,
+        typer.Option(metavar="PACKAGE[:VERSION]", help="Reset only this package, or only one version of it."),
     ] = None,
     skip_batch_reset: Annotated[
-        bool, typer.Option("--skip-batch-reset", help="Leave the batches of the rollout as they are.")
+        bool, typer.Option("--skip-batch-reset", help="Keep the rollout's batch state.")
     ] = False,
     yes: Yes = False,
     force: Force = False,
 ) -> None:
-    """Run a NodeWright again on all its nodes: node state is removed, and the rollout begins with its first batch.
+    """Run a NodeWright again on all its nodes. This removes the node state and restarts the rollout at batch 1.
 
     Example: kubectl nodewright reset gpu-tuning --package drivers:2.0.0
     """
@@ -39,13 +40,13 @@ def reset_policy(
         str,
         typer.Argument(
             metavar="NAME",
-            help="The NodeWright, or a DeploymentPolicy: all NodeWrights that name it.",
+            help="A NodeWright, or a DeploymentPolicy to reset all NodeWrights that use it.",
             callback=bare_name,
         ),
     ],
     yes: Yes = False,
 ) -> None:
-    """Let a rollout begin with its first batch again, a stopped one too; no package runs again.
+    """Restart a rollout at batch 1, even if it has stopped. Packages are not rerun.
 
     Example: kubectl nodewright deployment-policy reset gpu-tuning
     """
@@ -59,7 +60,7 @@ def update_state(
     context: typer.Context,
     name: NodeWrightName,
     package: Annotated[str, typer.Argument(metavar="PACKAGE", help="The package's name.")],
-    version: Annotated[str, typer.Argument(metavar="VERSION", help="The version of its entry.")],
+    version: Annotated[str, typer.Argument(metavar="VERSION", help="The package's version in the node state.")],
     stage: Annotated[
         str,
         typer.Argument(
@@ -70,15 +71,16 @@ def update_state(
     state: Annotated[str, typer.Argument(metavar="STATE", help="complete, in_progress, skipped, erroring or unknown.")],
     node: Annotated[
         list[str] | None,
-        typer.Option("--node", metavar="NODE|REGEX", help="On these nodes; all that are selected unless given."),
+        typer.Option("--node", metavar="NODE|REGEX", help="The nodes to update. Default: all selected nodes."),
     ] = None,
     selector: Annotated[
-        str | None, typer.Option("--selector", "-l", metavar="LABELS", help="On nodes with these labels.")
+        str | None,
+        typer.Option("--selector", "-l", metavar="LABELS", help="Update only nodes that match this label selector."),
     ] = None,
-    add: Annotated[bool, typer.Option("--add", help="Write an entry where there is none.")] = False,
+    add: Annotated[bool, typer.Option("--add", help="Create the package's entry on nodes that have none.")] = False,
     yes: Yes = False,
 ) -> None:
-    """Write by hand where a package is on nodes; asks first on a terminal.
+    """Manually set a package's stage and state on nodes. Asks for confirmation only when run in a terminal.
 
     Example: kubectl nodewright update-state gpu-tuning drivers 2.0.0 config complete --node gpu-07 --add
     """
@@ -107,7 +109,7 @@ def register(app: typer.Typer) -> None:
     """Add the commands."""
     app.command(cls=PluginCommand)(reset)
     app.command("update-state", cls=PluginCommand)(update_state)
-    policy = group("Batches of a rollout.", "kubectl nodewright deployment-policy reset gpu-tuning")
+    policy = group("Reset the batch state of a rollout.", "kubectl nodewright deployment-policy reset gpu-tuning")
     policy.command("reset", cls=PluginCommand)(reset_policy)
     app.add_typer(policy, name="deployment-policy")
     app.add_typer(policy, name="dp", hidden=True)

@@ -1,4 +1,4 @@
-"""`init` and `manifests`: print a first NodeWright and the installation, without a cluster (CLI-19)."""
+"""`init` and `manifests`: print a starter NodeWright and the install manifests, without a cluster (CLI-19)."""
 
 import json
 import sys
@@ -45,7 +45,7 @@ def manifests(
 ) -> None:
     """Print the manifests that install the operator: namespace, CRDs, RBAC, Deployment and webhooks.
 
-    The namespace is nodewright unless -n names another one.
+    The default namespace is nodewright; use -n to choose another.
 
     Example: nodewright manifests --image registry.example/nodewright:1.2.3 | kubectl apply --server-side -f -
     """

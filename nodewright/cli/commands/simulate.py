@@ -1,4 +1,4 @@
-"""`simulate`: what manifests would do, without a cluster (CLI-13)."""
+"""`simulate`: simulates the rollout of manifests without a cluster (CLI-13)."""
 
 from enum import StrEnum
 from pathlib import Path
@@ -10,7 +10,7 @@ from nodewright.cli.flags import OfflineCommand, flags_of, format_of
 
 
 class OutputFormat(StrEnum):
-    """What comes out on standard output."""
+    """The values of `--output`."""
 
     TEXT = "text"
     TABLE = "table"
@@ -24,14 +24,14 @@ def simulate(
     files: Annotated[
         list[str],
         typer.Argument(
-            help="Manifests with NodeWrights and policies; a directory stands for its files, - for standard input.",
+            help="Manifest files or directories with NodeWrights and policies, or - for standard input.",
             metavar="FILE",
         ),
     ],
     nodes: Annotated[
         int | None,
         typer.Option(
-            help="How many nodes, with the labels that the manifests select; 20 unless given.",
+            help="The number of nodes to generate. They get the labels that the manifests select. Default: 20.",
             show_default=False,
             metavar="N",
         ),
@@ -39,7 +39,7 @@ def simulate(
     nodes_from: Annotated[
         Path | None,
         typer.Option(
-            help="Nodes as `kubectl get nodes -o json` has them; - is standard input.",
+            help="Read the nodes from the output of `kubectl get nodes -o json`. Use - for standard input.",
             show_default=False,
             metavar="FILE",
         ),
@@ -47,7 +47,7 @@ def simulate(
     pods: Annotated[
         int | None,
         typer.Option(
-            help="Workload pods on each node, a tenth of which their budget lets be away at a time.",
+            help="The number of workload pods on each node. Their PodDisruptionBudget allows 10% to be unavailable.",
             show_default=False,
             metavar="N",
         ),
@@ -55,7 +55,8 @@ def simulate(
     pods_from: Annotated[
         Path | None,
         typer.Option(
-            help="Pods and budgets as `kubectl get pods,pdb -A -o json` has them; - is standard input.",
+            help="Read pods and PodDisruptionBudgets from the output of `kubectl get pods,pdb -A -o json`. "
+            "Use - for standard input.",
             show_default=False,
             metavar="FILE",
         ),
@@ -63,7 +64,7 @@ def simulate(
     then: Annotated[
         list[str] | None,
         typer.Option(
-            help="A manifest to apply in the middle: new.yaml@5m. Repeatable.",
+            help="Apply a manifest during the rollout, such as new.yaml@5m. Repeatable.",
             show_default=False,
             metavar="FILE@TIME",
         ),
@@ -71,31 +72,34 @@ def simulate(
     fail: Annotated[
         list[str] | None,
         typer.Option(
-            help="What goes wrong where: stage=apply:fail=1, node=node-0003:reboot, version=2.0.0:lose_gpus=1. Repeatable.",
+            help="Inject a failure, such as stage=apply:fail=1, node=node-0003:reboot or version=2.0.0:lose_gpus=1. "
+            "Repeatable.",
             show_default=False,
             metavar="RULE",
         ),
     ] = None,
     seed: Annotated[
         int,
-        typer.Option(help="Decides durations, names and luck; the same seed gives the same rollout.", metavar="S"),
+        typer.Option(
+            help="The random seed for durations, names and failures. The same seed gives the same rollout.", metavar="S"
+        ),
     ] = 0,
     duration: Annotated[
         list[str] | None,
         typer.Option(
-            help="How long a stage takes, or the pull of an image: apply=30s-90s, pull=2m. Repeatable.",
+            help="How long a stage or an image pull takes, such as apply=30s-90s or pull=2m. Repeatable.",
             show_default=False,
             metavar="STAGE=LOW[-HIGH]",
         ),
     ] = None,
     within_hours: Annotated[
         float | None,
-        typer.Option(help="End after this many virtual hours in any case.", show_default=False, metavar="H"),
+        typer.Option(help="Stop after this many simulated hours.", show_default=False, metavar="H"),
     ] = None,
     start: Annotated[
         str | None,
         typer.Option(
-            help="When the rollout starts, for windows and freezes: 2027-03-01T09:00:00Z. Now, unless given.",
+            help="The start time for maintenance windows and freezes, such as 2027-03-01T09:00:00Z. Default: now.",
             show_default=False,
             metavar="TIME",
         ),
@@ -103,7 +107,7 @@ def simulate(
     domains: Annotated[
         list[str] | None,
         typer.Option(
-            help="Divide the nodes into racks or zones by a label: topology.kubernetes.io/zone=3. Repeatable.",
+            help="Divide the nodes into racks or zones by a label, such as topology.kubernetes.io/zone=3. Repeatable.",
             show_default=False,
             metavar="KEY=COUNT",
         ),
@@ -111,24 +115,23 @@ def simulate(
     busy: Annotated[
         list[str] | None,
         typer.Option(
-            help="A protected pod that ends after a time: node-0003=24h; or NAMESPACE/POD=2h for an existing pod. Repeatable.",
+            help="Add a protected pod that finishes after TIME, such as node-0003=24h. "
+            "NAMESPACE/POD=2h makes an existing pod finish instead. Repeatable.",
             show_default=False,
             metavar="NODE=TIME",
         ),
     ] = None,
     report: Annotated[
-        Path | None, typer.Option(help="Write a page that draws the rollout.", show_default=False, metavar="OUT.html")
+        Path | None, typer.Option(help="Write an HTML report of the rollout.", show_default=False, metavar="OUT.html")
     ] = None,
-    output: Annotated[
-        OutputFormat | None, typer.Option("--output", "-o", help="What to print: text, unless given.")
-    ] = None,
-    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Show the operator's log, too.")] = False,
+    output: Annotated[OutputFormat | None, typer.Option("--output", "-o", help="Output format. Default: text.")] = None,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also show the operator's log.")] = False,
 ) -> None:
-    """Show what manifests would do, without a cluster: the real operator, simulated nodes, a fast clock.
+    """Simulate a rollout without a cluster. The real operator runs against simulated nodes, on a virtual clock.
 
-    Exit code 0: every node is complete; 1: something failed, or a manifest is faulty; 2: usage; 130: Ctrl-C.
+    Exit codes: 0 if every node completes, 1 for a failure or an invalid manifest, 2 for invalid usage, 130 for Ctrl-C.
 
-    Example: nodewright simulate deploy/samples/demo.yaml --nodes 50 --fail 'package=drivers,node=node-0007:fail=1'
+    Example: nodewright simulate demo.yaml --nodes 50 --fail 'package=tuning,node=node-0007:fail=1'
     """
     from nodewright.cli import simulate as command
 

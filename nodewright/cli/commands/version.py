@@ -9,12 +9,14 @@ from nodewright.cli.flags import PluginCommand, flags_of
 
 def version(
     context: typer.Context,
-    client_only: Annotated[bool, typer.Option("--client-only", help="Do not ask the cluster.")] = False,
+    client_only: Annotated[
+        bool, typer.Option("--client-only", help="Show only the client version; do not contact the cluster.")
+    ] = False,
     timeout: Annotated[
-        str, typer.Option("--timeout", metavar="DURATION", help="How long the cluster may take to answer.")
+        str, typer.Option("--timeout", metavar="DURATION", help="How long to wait for the cluster to respond.")
     ] = "10s",
 ) -> None:
-    """Show the version of this program, of the operator and of the cluster.
+    """Show the client, operator and Kubernetes versions.
 
     Example: kubectl nodewright version --timeout 5s
     """

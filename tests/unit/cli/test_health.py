@@ -44,7 +44,7 @@ def test_approve_writes_the_revision_and_the_batch_once(world: World) -> None:
     assert world.run("approve demo", stdin="n\n").code == 1
     assert (world.run("approve demo -y").code, annotation(world, keys.APPROVED)) == (0, f"{REVISION}/1")
     again = world.run("approve demo -y")
-    assert (again.code, "waits for no approval" in again.err) == (1, True)
+    assert (again.code, "is not waiting for approval" in again.err) == (1, True)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_resume_forgives_deleted_nodes_and_says_if_the_halt_stays(world: World, 
     world.load({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
     done = world.run("resume demo")
     assert (done.code, annotation(world, keys.RESUMED)) == (0, f"{REVISION}/{failures}")
-    assert ("stays halted: 1 node still failed (gpu-0)" in done.err) == (phase == "failed")
+    assert ("stays halted: it still has 1 failed node (gpu-0)" in done.err) == (phase == "failed")
     assert ("RolloutStopped" in world.run("explain demo -o json").json["conditions"]) == (phase == "failed")
 
 

@@ -56,7 +56,7 @@ def test_an_empty_name_is_no_file(capsys: pytest.CaptureFixture[str]) -> None:
 def test_the_samples_have_neither_faults_nor_warnings_also_together(capsys: pytest.CaptureFixture[str]) -> None:
     """Whoever applies the folder gets every object of it."""
     assert lint.run([str(SAMPLES)], output="text", verbose=False) == 0
-    assert capsys.readouterr() == ("", "0 faults, 0 warnings\n")
+    assert capsys.readouterr() == ("", "0 errors, 0 warnings\n")
 
 
 def test_every_fault_of_every_document_is_told_with_line_and_column(
@@ -67,7 +67,7 @@ def test_every_fault_of_every_document_is_told_with_line_and_column(
     assert lines[0].startswith(f"{file}:8:7: error: NodeWright other: spec.packages[tuning].version: 'v1' ")
     assert lines[1].startswith(f"{file}:9:7: error: NodeWright other: spec.packages[tuning].image: ")
     assert lines[2].startswith(f"{file}:24:3: error: NodeWright demo: metadata.name: ")
-    assert f"is there twice; the first is at {file}:11" in lines[2]
+    assert f"is defined twice; the first is at {file}:11" in lines[2]
     assert (
         lines[3] == f"{file}:26:3: error: NodeWright demo: spec.package: is not a known field; did you mean packages?"
     )
@@ -88,7 +88,7 @@ def test_a_name_in_two_files_may_be_two_variants(tmp_path: Path, capsys: pytest.
     for name in ("a.yaml", "b.yaml"):
         (tmp_path / name).write_text(GOOD, encoding="utf-8")
     assert lint.run([str(tmp_path)], output="text", verbose=False) == 0
-    assert "b.yaml:4:3: warning: NodeWright demo: metadata.name: 'demo' is there twice" in capsys.readouterr().out
+    assert "b.yaml:4:3: warning: NodeWright demo: metadata.name: 'demo' is defined twice" in capsys.readouterr().out
 
 
 def test_a_misshapen_spec_is_not_warned_about_what_was_left_out(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -104,7 +104,7 @@ def test_what_else_is_in_a_file_is_told_when_asked(file: Path, capsys: pytest.Ca
     assert code == 0
     assert [line.partition(": note: ")[2] for line in lines] == [
         "NodeWright demo: spec.nodeSelectors: is empty: every node is selected",
-        "Pod p: kind: 'Pod' is none of NodeWright's kinds; left out",
+        "Pod p: kind: 'Pod' is not a kind that NodeWright defines; skipped",
     ]
 
 

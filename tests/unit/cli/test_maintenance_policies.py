@@ -112,7 +112,7 @@ def test_status_shows_the_room_of_each_policy(cluster: World) -> None:
     [
         ({}, "ok", "fleet, other"),
         ({"timeZone": "Mars"}, "failed", "spec.timeZone"),
-        ({"windows": [{"start": "12:00", "duration": "1h"}]}, "failed", "no common opening"),
+        ({"windows": [{"start": "12:00", "duration": "1h"}]}, "failed", "windows never overlap"),
         ({"nodeSelector": {"matchLabels": {"a": "b"}}}, "warning", "other selects no node"),
     ],
 )

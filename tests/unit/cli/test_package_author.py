@@ -77,10 +77,10 @@ def test_every_stage_of_a_new_package_works_in_an_empty_directory(package: Path)
     ("changed", "told"),
     [
         ({"returncodes": []}, "error: modes.apply[0].returncodes: is empty"),
-        ({"path": "gone.sh"}, "error: modes.apply[0].path: skyhook_dir/gone.sh is not there"),
+        ({"path": "gone.sh"}, "error: modes.apply[0].path: skyhook_dir/gone.sh does not exist"),
         ({"env": {"STEP_ROOT": "/"}}, "error: modes.apply[0].env.STEP_ROOT: cannot be overridden"),
-        ({"returncode": [0]}, "warning: modes.apply[0].returncode: nobody reads it; returncodes is meant?"),
-        ({"top_modes": {"apply": [], "apply-check": []}, "top_comment": "x"}, "warning: comment: nobody reads it"),
+        ({"returncode": [0]}, "warning: modes.apply[0].returncode: unknown field is ignored; did you mean returncodes?"),
+        ({"top_modes": {"apply": [], "apply-check": []}, "top_comment": "x"}, "warning: comment: unknown field is ignored"),
         ({"top_modes": {"interrupt": [{"name": "a", "path": "apply.sh"}]}},
          "warning: modes.interrupt: its steps never run"),
         ({"arguments": ["env:TOKEN"]},
@@ -105,10 +105,10 @@ def test_an_argument_that_names_a_variable_of_the_step_is_fine(package: Path) ->
 @pytest.mark.parametrize(
     ("content", "mode", "told"),
     [
-        ("#!/bin/sh\n", 0o644, "error: skyhook_dir/apply.sh: is not executable: chmod +x skyhook_dir/apply.sh"),
-        ("exit 0\n", 0o755, "error: skyhook_dir/apply.sh: is no program"),
-        ("#!/bin/sh\r\n", 0o755, "error: skyhook_dir/apply.sh: has line ends of Windows"),
-        ("#!/bin/sh\n", 0o757, "warning: skyhook_dir/apply.sh: everybody may write to it"),
+        ("#!/bin/sh\n", 0o644, "error: skyhook_dir/apply.sh: is not executable; run: chmod +x skyhook_dir/apply.sh"),
+        ("exit 0\n", 0o755, "error: skyhook_dir/apply.sh: is not a program"),
+        ("#!/bin/sh\r\n", 0o755, "error: skyhook_dir/apply.sh: has Windows line endings"),
+        ("#!/bin/sh\n", 0o757, "warning: skyhook_dir/apply.sh: is world-writable"),
     ],
 )
 def test_what_is_wrong_with_a_program_is_told(package: Path, content: str, mode: int, told: str) -> None:
@@ -127,7 +127,7 @@ def test_a_step_that_would_be_skipped_is_an_error(package: Path) -> None:
     document["modes"]["config"] += [{"name": "again", "path": "config.sh"}]
     (package / "config.json").write_text(json.dumps(document))
     (finding,) = found(package)
-    assert finding.startswith("error: modes.apply[1]: a step before has the same path")
+    assert finding.startswith("error: modes.apply[1]: an earlier step has the same path")
     document["modes"]["apply"][1]["idempotence"] = True
     (package / "config.json").write_text(json.dumps(document))
     assert found(package) == []
@@ -145,7 +145,7 @@ def test_a_stage_without_a_check_and_names_that_coincide_are_warned_about(packag
 def test_a_key_that_is_there_twice_is_an_error(package: Path) -> None:
     (package / "config.json").write_text('{"modes": {}, "modes": {}}')
     (finding,) = found(package)
-    assert "'modes' is there twice" in finding
+    assert "'modes' appears twice" in finding
 
 
 def test_an_image_has_to_have_what_its_init_container_runs(package: Path, tmp_path: Path) -> None:
@@ -165,7 +165,7 @@ def test_the_exit_code_says_whether_there_are_errors(package: Path, tmp_path: Pa
     change(package, path="gone.sh")
     result = nodewright("package", "lint", package)
     assert result.exit_code == 1
-    assert "1 errors, 0 warnings" in result.stdout
+    assert "1 error, 0 warnings" in result.stdout
     nothing = nodewright("package", "lint", tmp_path)
     assert nothing.exit_code == 2
     assert "nodewright package new" in nothing.stderr
@@ -175,13 +175,13 @@ def test_the_exit_code_says_whether_there_are_errors(package: Path, tmp_path: Pa
 def test_a_name_that_no_package_can_have_is_refused(name: str, tmp_path: Path) -> None:
     result = nodewright("package", "new", "--into", tmp_path, "--", name)
     assert result.exit_code == 2
-    assert "cannot name a package" in result.stderr
+    assert "is not a valid package name" in result.stderr
 
 
 def test_what_is_there_is_not_overwritten(package: Path) -> None:
     result = nodewright("package", "new", "tuning", "--into", package.parent)
     assert result.exit_code == 2
-    assert "is there already" in result.stderr
+    assert "already exists" in result.stderr
 
 
 def in_container(package: Path, **programs: str) -> None:
@@ -244,9 +244,9 @@ def test_a_check_that_fails_fails_the_run(package: Path, tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("arguments", "told"),
     [
-        (["--root", "/"], "is this machine"),
-        (["--root", "R", "--env", "X"], "--env X: NAME=VALUE is expected"),
-        (["--root", "R", "--config", "=f"], "--config =f: NAME=VALUE is expected"),
+        (["--root", "/"], "would change this machine"),
+        (["--root", "R", "--env", "X"], "--env X: expected NAME=VALUE"),
+        (["--root", "R", "--config", "=f"], "--config =f: expected NAME=VALUE"),
         (["--root", "R", "--config", "a=/not/there"], "/not/there"),
     ],
 )
@@ -275,7 +275,7 @@ def test_the_plugin_of_kubectl_has_them_too() -> None:
     """CLI-18"""
     result = CliRunner().invoke(application(with_operator=False), ["package", "lint", "x"])
     assert result.exit_code == 2
-    assert "x is no package" in result.stderr
+    assert "x is not a package" in result.stderr
 
 
 def test_lint_reads_the_encodings_that_the_agent_reads(package: Path) -> None:

@@ -131,9 +131,9 @@ def test_the_old_operator_can_be_put_back_while_its_keys_say_what_is_on_the_host
 @pytest.mark.parametrize(
     ("ours", "there", "why"),
     [
-        (STATE.replace("config", "apply"), True, "stages ran on 1 nodes since"),
-        (STATE, False, "is gone"),
-        (None, True, "1 nodes have no old keys (node n2)"),
+        (STATE.replace("config", "apply"), True, "stages ran on 1 node since"),
+        (STATE, False, "no longer exists"),
+        (None, True, "the old keys are missing on 1 node (node n2)"),
     ],
 )
 def test_and_not_when_it_would_run_something_again(world: World, ours: str | None, there: bool, why: str) -> None:
@@ -244,7 +244,8 @@ def test_check_names_the_nodes_that_stay_cordoned_for_a_skyhook_that_nobody_take
     found = [each for each in world.run("migrate check -o json").json if each["action"] == "leave"]
     assert [each["name"] for each in found] == ["n2", "n3"]
     assert found[0]["what"] == (
-        "stays cordoned: the old operator did that for Skyhook gone, which is not taken over; kubectl uncordon n2"
+        "stays cordoned: the old operator cordoned it for Skyhook gone, which is not taken over; "
+        "run: kubectl uncordon n2"
     )
 
 
@@ -285,7 +286,7 @@ def test_a_version_that_had_to_be_corrected_keeps_nobody_from_going_back(world: 
 
 @pytest.mark.parametrize("there", [False, True])
 def test_check_says_what_is_lost_with_a_skyhook_that_is_in_deletion(world: World, there: bool) -> None:
-    """MIG-1: no NodeWright is made of it, so nobody would end its uninstalls or uncordon its nodes."""
+    """MIG-1: no NodeWright is created, so nobody would end its uninstalls or uncordon its nodes."""
     legacy(world)
     skyhook(world)
     path = f"/apis/{OLD}/v1alpha1/skyhooks/demo"
@@ -296,7 +297,7 @@ def test_check_says_what_is_lost_with_a_skyhook_that_is_in_deletion(world: World
     told = world.run("migrate check -o json").json[0]
     assert told["action"] == "let-go"
     assert ("its NodeWright stays" in told["what"]) is there
-    assert ("no NodeWright is made of it" in told["what"]) is not there
+    assert ("no NodeWright is created" in told["what"]) is not there
 
 
 @pytest.mark.parametrize(

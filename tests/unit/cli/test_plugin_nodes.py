@@ -96,7 +96,8 @@ def test_a_cordon_that_nobody_will_release_is_told_without_a_question_too(demo: 
     mine: dict[str, Any] = {"unschedulable": True, "nodeState_demo": DONE, "cordon_demo": "true"}
     demo.node("cpu-1", labels={"pool": "cpu"}, **mine)
     demo.node("cpu-2", labels={"pool": "cpu"}, cordon_other="true", **mine)
-    assert "node/cpu-1: the cordon stays without an owner: kubectl uncordon cpu-1\n" in demo.run(command).err
+    note = "node/cpu-1: the node stays cordoned and no NodeWright will uncordon it; run: kubectl uncordon cpu-1\n"
+    assert note in demo.run(command).err
     assert "uncordon" not in demo.run("node reset cpu-2 --nodewright demo -y").err
 
 
@@ -170,7 +171,7 @@ def test_a_reset_says_that_it_gives_up_an_uninstall(demo: World, command: str) -
     """CLI-8, INT-15a: it said that all packages run again, and what was on the host stayed there"""
     demo.node("gpu-3", nodeState_demo=state_text(entry(stage="uninstall", state="in_progress")))
     (line,) = [each for each in demo.run(command).err.splitlines() if each.startswith("node/gpu-3")]
-    assert "tuning|1.0.0 reads as uninstalled, and its uninstall is given up" in line
+    assert "tuning|1.0.0 will count as uninstalled, and its uninstall stage is abandoned" in line
     assert "all packages run again" not in line
     assert "tuning runs again" not in line
 
@@ -183,10 +184,11 @@ def test_a_reset_in_a_deletion_lets_nothing_run_again(world: World) -> None:
     world.ask("DELETE", f"/apis/{keys.API_VERSION}/nodewrights/demo")
     told = world.run("node reset gpu-0 --nodewright demo").err.splitlines()[0]
     assert told == (
-        "node/gpu-0: tuning|1.0.0 reads as uninstalled, and is not taken off the host; node state of demo is removed"
+        "node/gpu-0: tuning|1.0.0 will count as uninstalled, but is not removed from the host; "
+        "node state of demo is removed"
     )
     again = world.run("package rerun tuning --nodewright demo --node gpu-0").err
-    assert "is not taken off the host" in again
+    assert "is not removed from the host" in again
 
 
 def test_a_reset_tells_packages_that_run_again_from_those_that_do_not(world: World) -> None:
@@ -196,7 +198,7 @@ def test_a_reset_tells_packages_that_run_again_from_those_that_do_not(world: Wor
     )
     world.node("gpu-0", nodeState_demo=state_text(entry(stage="uninstall", state="erroring"), entry("drivers")))
     told = world.run("node reset gpu-0 --nodewright demo").err.splitlines()[0]
-    assert told.startswith("node/gpu-0: tuning|1.0.0 reads as uninstalled")
+    assert told.startswith("node/gpu-0: tuning|1.0.0 will count as uninstalled")
     assert told.endswith("; all other packages run again")
 
 

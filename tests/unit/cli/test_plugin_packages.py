@@ -182,7 +182,7 @@ def test_a_log_whose_kubelet_is_away_is_told_with_the_node_and_where_else_to_loo
     demo.answers["/log"] = InternalError(status=500, reason="InternalError", message="dial tcp: no route to host")
     told = demo.run("package logs tuning --nodewright demo")
     assert told.code == 1
-    assert "from the kubelet of node gpu-1: dial tcp: no route to host; look whether the node is up" in told.err
+    assert "from the kubelet of node gpu-1: dial tcp: no route to host; check that the node is up" in told.err
     assert "/var/log/skyhook/demo" in told.err
 
 
@@ -236,7 +236,7 @@ def test_rerun_of_an_uninstall_says_that_it_is_given_up(demo: World) -> None:
     """CLI-6, INT-15a: nothing runs again by it"""
     demo.node("gpu-3", nodeState_demo=state_text(entry(stage="uninstall", state="erroring")))
     shown = demo.run("package rerun tuning --nodewright demo --node gpu-3")
-    assert "reads as uninstalled, and its uninstall is given up" in shown.out + shown.err
+    assert "will count as uninstalled, and its uninstall stage is abandoned" in shown.out + shown.err
     assert "runs again from" not in shown.out + shown.err
 
 
@@ -245,7 +245,7 @@ def test_rerun_of_what_is_uninstalled_does_not_say_that_it_will_run(world: World
     world.cr(packages={"tuning": {**REBOOT, "uninstall": {"enabled": True, "apply": True}}})
     world.node("gpu-0")
     line = "package rerun tuning --nodewright demo --node gpu-0 -y"
-    assert "it is uninstalled, and stays so while uninstall.apply is true" in world.run(line).err
+    assert "the package stays uninstalled while uninstall.apply is true" in world.run(line).err
     world.ask("DELETE", f"/apis/{keys.API_VERSION}/nodewrights/demo")
     assert "being deleted" in world.run(line).err
 
@@ -273,7 +273,7 @@ def test_rerun_of_a_stage_says_that_an_uninstall_comes_first(world: World) -> No
     world.cr(packages={"tuning": {**REBOOT, "uninstall": {"enabled": True, "apply": True}}})
     world.node("gpu-3", nodeState_demo=state_text(entry(stage="uninstall", state="erroring")))
     shown = world.run("package rerun tuning --nodewright demo --node gpu-3 --stage config --dry-run")
-    assert "is to be uninstalled: that begins again, and config does not run" in shown.out
+    assert "is marked for uninstall, so the uninstall restarts and config does not run" in shown.out
 
 
 @pytest.mark.parametrize("stage", ["uninstall", "uninstall-interrupt", "upgrade", "nonsense"])
@@ -288,7 +288,7 @@ def test_stages_that_cannot_be_rerun_are_wrong_usage(demo: World, stage: str) ->
 def test_rerun_of_an_interrupt_that_is_not_declared_is_written_and_told(demo: World) -> None:
     """CLI-6: all four stages may be written; it was refused."""
     done = demo.run("package rerun drivers --nodewright demo --node gpu-0 --stage interrupt -y")
-    assert (done.code, "no interrupt to run, and goes on with post-interrupt" in done.err) == (0, True)
+    assert (done.code, "no interrupt to run, so it continues with post-interrupt" in done.err) == (0, True)
     (found,) = [each for each in demo.state("gpu-0").values() if each["name"] == "drivers"]
     assert (found["stage"], found["state"], "interruptPending" in found) == ("interrupt", "in_progress", False)
 
@@ -344,7 +344,7 @@ def test_reset_of_a_version_that_is_nowhere_leaves_all_as_it_is(stopped: World) 
     """CLI-1, CLI-7: a mistyped version began the batches anew, and let a stopped rollout go on"""
     wrong = stopped.run("reset demo --package tuning:1.0.1 -y")
     assert (wrong.code, wrong.err) == (
-        1, 'error: no node has tuning 1.0.1 of NodeWright "demo", whose spec has 1.0.0\n',
+        1, 'error: no node has tuning 1.0.1 of NodeWright "demo"; its spec has version 1.0.0\n',
     )  # fmt: skip
     assert stopped.writes == []
 

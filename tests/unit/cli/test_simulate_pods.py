@@ -87,8 +87,8 @@ def test_pods_come_from_standard_input_and_without_a_strict_budget_nothing_is_he
     ("arguments", "code", "said"),
     [
         (["--pods", "0"], 2, "--pods: 0 pods per node cannot be simulated"),
-        (["--pods", "1", "--pods-from", "x"], 2, "--pods and --pods-from exclude each other"),
-        (["--nodes-from", "-", "--pods-from", "-"], 2, "standard input can be read once"),
+        (["--pods", "1", "--pods-from", "x"], 2, "--pods and --pods-from are mutually exclusive"),
+        (["--nodes-from", "-", "--pods-from", "-"], 2, "standard input can be read only once"),
         (["--pods-from", "nowhere.json"], 1, "nowhere.json: cannot be read"),
     ],
 )

@@ -98,7 +98,7 @@ def test_a_policy_or_another_nodewright_may_come_later(old: str, tmp_path: Path)
         ("{new}x@5m", 1, "cannot be read"),
         ("{bad}@5m", 1, "spec.priority"),
         ("{empty}@5m", 1, "contains no NodeWright and no policy"),
-        ("{new}@1000h", 2, "would not be applied before --within-hours 900 is over"),
+        ("{new}@1000h", 2, "would be applied after the limit of --within-hours 900"),
     ],
 )
 def test_what_cannot_be_applied_is_told_before_anything_runs(

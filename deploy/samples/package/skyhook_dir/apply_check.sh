@@ -1,5 +1,5 @@
 #!/bin/sh
-# The stage is complete when this succeeds: look at the host, not at what the step before said.
+# The stage is complete when this succeeds. Verify the state of the host instead of trusting the previous step.
 set -eu
 test -s /etc/tuning/defaults.conf
 test -s /etc/tuning/applied

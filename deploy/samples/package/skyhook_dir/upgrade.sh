@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs instead of apply when a version goes up; gets the version before, empty if it is not known, and this one.
+# Runs instead of apply when the version increases. $1 is the previous version (empty if unknown), $2 the new one.
 set -eu
 echo "tuning: from ${1:-an unknown version} to $2"
 exec "$STEP_ROOT/apply.sh"

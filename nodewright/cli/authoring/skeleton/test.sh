@@ -1,5 +1,6 @@
 #!/bin/sh
-# Tries the package without a cluster: every stage, with its check, in a directory that plays the host. Needs `nodewright` on the PATH.
+# Tests the package without a cluster: runs every stage and its check, with a temporary directory as the host.
+# Needs `nodewright` on the PATH.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 host=$(mktemp -d)

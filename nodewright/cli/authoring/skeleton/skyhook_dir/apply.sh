@@ -1,4 +1,4 @@
 #!/bin/sh
-# Runs once per version on a node, and again if it failed: a repetition must do no harm.
+# Runs once per version on a node, and again if it fails, so it must be safe to repeat.
 set -eu
 date -u +%Y-%m-%dT%H:%M:%SZ > /etc/PACKAGE/applied
