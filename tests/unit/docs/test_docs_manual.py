@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.docs.pages import DESIGN_NOTES, PAGES, ROOT, prose
+from tests.unit.docs.pages import PAGES, ROOT, prose
 
 WIDTH = 120
 ALL_PAGES = (*PAGES, *sorted((ROOT / "docs").glob("*/*.md")))
@@ -23,10 +23,10 @@ def anchors(path: Path) -> set[str]:
     return slugs | set(re.findall(r'<a id="([^"]+)">', text))
 
 
-@pytest.mark.parametrize("path", [*PAGES, *DESIGN_NOTES], ids=name_of)
+@pytest.mark.parametrize("path", [path for path in ALL_PAGES if path.parent.name != "reference"], ids=name_of)
 def test_prose_is_wrapped(path: Path) -> None:
-    """Table rows, pictures and code blocks cannot be wrapped."""
-    lines = prose(path.read_text("utf-8")).splitlines()
+    """Table rows, pictures, code blocks and single words cannot be wrapped, and `docs/reference` is generated."""
+    lines = [line for line in prose(path.read_text("utf-8")).splitlines() if " " in line.strip()]
     assert [line for line in lines if len(line) > WIDTH and not line.startswith(("|", "!["))] == []
 
 
