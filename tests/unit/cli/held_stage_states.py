@@ -27,7 +27,7 @@ from tests.unit.engine.test_troubles import waits
 from tests.unit.engine.world import CR_NAME, package, replace
 
 
-@state("ConfigMapTaken", "belongs to somebody else", "rename the package", "kubectl edit nodewright tuning")
+@state("ConfigMapTaken", "has another owner", "rename the package", "kubectl edit nodewright tuning")
 def a_configmap_is_somebody_elses() -> Shown:
     world = Shown("n1")
     owner = OwnerReference(kind="Deployment", name="other", uid="other", controller=True)
@@ -41,7 +41,7 @@ def a_configmap_is_somebody_elses() -> Shown:
 
 @state(
     "JobTerminating",
-    "whose Job was deleted",
+    "its Job was deleted",
     "the pod ends",
     f"kubectl describe jobs,pods --all-namespaces -l {LABELS}",
 )
@@ -53,7 +53,7 @@ def a_pod_works_on_though_its_job_is_gone() -> Shown:
     return world
 
 
-@state("InterruptRunning", "whose Job was deleted", "it ends", LOGS)
+@state("InterruptRunning", "whose Job was deleted", "pod ends", LOGS)
 def an_interrupt_works_on_though_its_job_is_gone() -> Shown:
     """JOB-9a"""
     world = an_interrupt_runs()
@@ -64,7 +64,7 @@ def an_interrupt_works_on_though_its_job_is_gone() -> Shown:
     return world
 
 
-@state("JobTerminating", "waits for the old Job", "gone", f"kubectl describe jobs,pods --all-namespaces -l {LABELS}")
+@state("JobTerminating", "waiting for the old Job", "gone", f"kubectl describe jobs,pods --all-namespaces -l {LABELS}")
 def an_old_job_is_still_there() -> Shown:
     world = a_stage_runs()
     world.delete_job(world.job(APPLY).metadata.name)
@@ -72,7 +72,7 @@ def an_old_job_is_still_there() -> Shown:
     return world
 
 
-@state("JobNotDeleted", "does not go away", "mend", f"kubectl describe jobs,pods --all-namespaces -l {LABELS}")
+@state("JobNotDeleted", "stuck terminating", "fix", f"kubectl describe jobs,pods --all-namespaces -l {LABELS}")
 def an_old_job_does_not_go_away() -> Shown:
     """JOB-15a: after a minute"""
     world = an_old_job_is_still_there()
@@ -81,7 +81,7 @@ def an_old_job_does_not_go_away() -> Shown:
     return world
 
 
-@state("PodNotCreated", "has no pod", "mend", f"kubectl describe jobs --all-namespaces -l {LABELS}")
+@state("PodNotCreated", "has no pod", "fix", f"kubectl describe jobs --all-namespaces -l {LABELS}")
 def a_job_gets_no_pod() -> Shown:
     world = rollout()
     world.now += 60
@@ -89,7 +89,7 @@ def a_job_gets_no_pod() -> Shown:
     return world
 
 
-@state("PodWaiting", "CreateContainerConfigError", "mend", f"kubectl describe pods --all-namespaces -l {LABELS}")
+@state("PodWaiting", "CreateContainerConfigError", "fix", f"kubectl describe pods --all-namespaces -l {LABELS}")
 def a_pod_waits_for_its_configuration() -> Shown:
     world = a_stage_runs()
     waits(world, "CreateContainerConfigError")
@@ -105,7 +105,7 @@ def an_image_cannot_be_pulled() -> Shown:
     return world
 
 
-@state("NeverAcknowledged", "has not acknowledged", "if the node is dead", "kubectl describe node n1")
+@state("NeverAcknowledged", "has not acknowledged", "if it stays down", "kubectl describe node n1")
 def the_kubelet_is_silent() -> Shown:
     world = rollout()
     pod = world.start(APPLY)
@@ -116,7 +116,7 @@ def the_kubelet_is_silent() -> Shown:
     return world
 
 
-@state("NodesUnresponsive", "has not acknowledged", "bring it back", "kubectl describe node n1")
+@state("NodesUnresponsive", "has not acknowledged", "recover the node", "kubectl describe node n1")
 def the_kubelet_is_silent_for_long() -> Shown:
     world = the_kubelet_is_silent()
     world.now += 700
@@ -124,7 +124,7 @@ def the_kubelet_is_silent_for_long() -> Shown:
     return world
 
 
-@state("StageOverdue", "past its stage timeout", "if the node is dead", LOGS)
+@state("StageOverdue", "past its stage timeout", "if it stays down", LOGS)
 def a_kubelet_does_not_end_a_stage_in_time() -> Shown:
     world = rollout()
     pod = world.start(APPLY)
@@ -136,7 +136,7 @@ def a_kubelet_does_not_end_a_stage_in_time() -> Shown:
     return world
 
 
-@state("MergedInterrupt", "waits for stage Job", "it ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}")
+@state("MergedInterrupt", "for stage Job", "Job ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}")
 def an_interrupt_waits_for_a_stage_of_another_nodewright() -> Shown:
     world = Shown("n1")
     world.cr("first", priority=1, packages={"other": package()})
@@ -148,7 +148,7 @@ def an_interrupt_waits_for_a_stage_of_another_nodewright() -> Shown:
     return world
 
 
-@state("MergedInterrupt", "waits for stage Job", "it ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}")
+@state("MergedInterrupt", "for stage Job", "Job ends", f"kubectl describe jobs,pods --all-namespaces -l {OTHERS}")
 def an_interrupt_waits_for_a_stage_of_a_nodewright_that_now_waits_for_it() -> Shown:
     """`explain first n1` would say that it waits for this one."""
     world = Shown("n1")
@@ -160,9 +160,7 @@ def an_interrupt_waits_for_a_stage_of_a_nodewright_that_now_waits_for_it() -> Sh
     return world
 
 
-@state(
-    "JobNameTaken", "belongs to somebody else", "delete that Job", f"kubectl describe jobs --all-namespaces -l {LABELS}"
-)
+@state("JobNameTaken", "has another owner", "delete that Job", f"kubectl describe jobs --all-namespaces -l {LABELS}")
 def somebody_else_has_the_name_of_the_job() -> Shown:
     world = rollout()
     job = world.job(APPLY)
@@ -185,7 +183,10 @@ def another_nodewright_has_the_name_of_the_configmap() -> Shown:
 
 
 @state(
-    "ConfigMapTerminating", "earlier", "it is deleted", "kubectl nodewright node status n1 --nodewright tuning -o wide"
+    "ConfigMapTerminating",
+    "earlier",
+    "ConfigMap is deleted",
+    "kubectl nodewright node status n1 --nodewright tuning -o wide",
 )
 def a_configmap_of_an_earlier_nodewright_has_to_go() -> Shown:
     world = Shown("n1")
@@ -236,7 +237,7 @@ def a_cordon_is_due() -> Shown:
     return world
 
 
-@state("Evaluation", "outcome of the batch", "the next pass", "kubectl nodewright watch tuning")
+@state("Evaluation", "outcome of the batch", "reconciles again", "kubectl nodewright watch tuning")
 def the_last_node_of_a_batch_is_done() -> Shown:
     world = the_batch_is_full()
     for _ in range(20):
@@ -247,7 +248,7 @@ def the_last_node_of_a_batch_is_done() -> Shown:
     raise AssertionError("n0 is never done")
 
 
-@state("ConfigHeld", "being updated (a)", "goes back to its config stage", "kubectl nodewright watch tuning")
+@state("ConfigHeld", "being updated (a)", "returned to its config stage", "kubectl nodewright watch tuning")
 def a_changed_configuration_waits_for_a_job_of_another_node() -> Shown:
     """CHG-2: n1 failed at config, which lets the change land, and n0 still ends its own."""
     world = Shown("n0", "n1")
@@ -281,7 +282,7 @@ def nothing_holds_it_nor_the_package_that_another_waits_for() -> Shown:
     return world
 
 
-@state("AwaitingReboot", "waiting for the node to come back", "under a new boot ID", "kubectl describe node n1")
+@state("AwaitingReboot", "waiting for the node to come back", "with a new boot ID", "kubectl describe node n1")
 def a_reboot_has_begun() -> Shown:
     """SAF-5"""
     world = Shown("n1")
@@ -303,8 +304,8 @@ def a_failed_node_uses_up_the_budget() -> Shown:
 
 @state(
     "Resetting",
-    "a reset is still writing",
-    "at the latest at 9999-12-31",
+    "waiting for a reset to finish",
+    "expires at 9999-12-31",
     "kubectl annotate nodewright tuning nodewright.nvidia.com/resetting-until-",
 )
 def a_reset_writes_the_nodes() -> Shown:

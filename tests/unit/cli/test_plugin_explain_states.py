@@ -108,9 +108,9 @@ def test_what_lets_failed_nodes_go_on_is_one_command_for_all_of_them() -> None:
 @pytest.mark.parametrize(
     ("ended", "how"),
     [
-        ({"exit_code": 3, "reason": "Error"}, "exit code 3 of kernel-apply"),
-        ({"exit_code": 137, "reason": "OOMKilled"}, "exit code 137, OOMKilled of kernel-apply"),
-        (None, "longer than its stageTimeout"),
+        ({"exit_code": 3, "reason": "Error"}, "exit code 3 in container kernel-apply"),
+        ({"exit_code": 137, "reason": "OOMKilled"}, "exit code 137, OOMKilled in container kernel-apply"),
+        (None, "exceeded its stageTimeout"),
     ],
 )
 def test_a_stage_that_failed_says_how(ended: dict[str, Any] | None, how: str) -> None:
@@ -126,7 +126,7 @@ def test_a_stage_that_failed_says_how(ended: dict[str, Any] | None, how: str) ->
         late = "" if ended else "DeadlineExceeded"
         world.pods[name] = replace(pod, status=replace(pod.status, reason=late, init_container_statuses=(status,)))
     (held,) = world.explained().held
-    assert held.text == f"package kernel failed for good at apply: {how}"
+    assert held.text == f"package kernel failed permanently at apply: {how}"
 
 
 def test_an_uninstall_that_failed_is_not_given_up_by_what_is_typed_next() -> None:
@@ -152,7 +152,7 @@ def test_a_node_that_a_deletion_waits_for_says_what_is_left_there() -> None:
     world.settle()
     held = held_by(world)
     assert held.command == f"kubectl describe jobs,pods --all-namespaces -l {LABELS}"
-    assert "bring the node back, delete it, or, if the machine is off, delete the pods with --force" in held.text
+    assert "recover the node, delete it, or, if the machine is off, delete the pods with --force" in held.text
 
 
 UNSEEN: Final[dict[Code, str]] = {
@@ -189,7 +189,11 @@ def test_what_only_the_operator_ends_is_about_the_operator(make: Callable[[], Sh
     """CLI-10: with none at work nothing moves, and what it was refused is why"""
     world = make()
     (held,) = [each for each in world.explained(silent="no operator holds the Lease").held if each.node == "n1"]
-    assert (held.code, held.text, held.release) == ("NoOperator", "no operator holds the Lease", "you start the operator")
+    assert (held.code, held.text, held.release) == (
+        "NoOperator",
+        "no operator holds the Lease",
+        "you start the operator",
+    )
     refused = Reason(Code.WRITE_FAILED, "denied by policy", "mend it", world.now)
     (held,) = [each for each in world.explained(told=Told({"n1": refused})).held if each.node == "n1"]
     assert (held.code, held.text) == ("WriteFailed", "denied by policy")
@@ -211,4 +215,4 @@ def test_a_changed_configuration_that_waits_is_told_though_no_status_shows_it() 
     world.cr(packages={"kernel": package(configMap={"a": "2"})})
     world.run()
     told = world.explained().conditions["ConfigUpdateHeld"]
-    assert told == "the change of a of package kernel waits: the package has not completed on n1"
+    assert told == "the change to a of package kernel is held: the package has not completed on n1"

@@ -70,7 +70,7 @@ def test_no_time_is_left_to_tell_while_a_person_has_to_do_something_first() -> N
 @pytest.mark.parametrize("width", [20, 80, 200])
 def test_a_picture_fits_its_terminal(width: int) -> None:
     """CLI-12: nothing is cut off, and bars are as long as each other"""
-    told = "a compartment stopped after failed batches; reset its batch state to go on"
+    told = "a compartment stopped after failed batches; reset its batch state to continue"
     stopped = STATUS | {"conditions": [{"type": "Stalled", "status": "True", "message": told}]}
     lines = watching.screen(view(stopped), pace(), width=width)
     assert max(len(line) for line in lines) < width

@@ -63,7 +63,7 @@ def test_a_failure_is_explained_and_ends_with_1(manifest: str) -> None:
     done = simulate(manifest, "--nodes", "3", "--fail", "node=node-0002,stage=apply:fail=7")
     assert done.returncode == 1
     assert "tuning 1.2.3 apply failed (exit code 7), attempt 1 on node-0002" in done.stdout
-    assert re.search(r"1 erroring: node-0002\s+StageFailed: package tuning failed for good at apply", done.stdout)
+    assert re.search(r"1 erroring: node-0002\s+StageFailed: package tuning failed permanently at apply", done.stdout)
 
 
 def test_batches_that_grow_are_told_without_a_compartment_too(tmp_path: Path) -> None:
@@ -343,8 +343,8 @@ def test_an_image_that_cannot_be_pulled_is_still_named_once_its_stage_has_failed
     """JOB-6, JOB-14: each attempt waits until its deadline, and is a failed one."""
     done = simulate(manifest, "--nodes", "2", "--fail", "node=node-0002,stage=apply:pull_failure")
     assert "tuning 1.2.3 apply was killed (deadline): 4 attempts on node-0002" in done.stdout
-    assert "tuning failed for good at apply: could not pull ghcr.io/x/tuning" in done.stdout
-    assert ": not found, until its stageTimeout" in done.stdout
+    assert "tuning failed permanently at apply: could not pull ghcr.io/x/tuning" in done.stdout
+    assert ": not found (stageTimeout exceeded)" in done.stdout
 
 
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-8-sig"])
