@@ -1,7 +1,7 @@
 """Reads and prints the MaintenancePolicies for `status` and `check`."""
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -27,6 +27,26 @@ class StoredPolicy(NamedTuple):
     policy: Maintenance
     status: MaintenancePolicyStatus | None
 
+    @property
+    def state(self) -> str:
+        """`open`, `closed`, `invalid`, or `unknown` if the operator has not written a status yet."""
+        if self.policy.spec is None:
+            return "invalid"
+        return "unknown" if self.status is None else "open" if self.status.open else "closed"
+
+    def to_plain(self) -> dict[str, Any]:
+        """Return the policy as `status -o json` lists it. Without a status, the counts are None."""
+        status = self.status
+        return {
+            "name": self.policy.name,
+            "state": self.state,
+            "matchedNodes": None if status is None else status.matched_nodes,
+            "unavailableNodes": None if status is None else status.unavailable_nodes,
+            "room": None if status is None else status.room,
+            "openDomains": [] if status is None else list(status.open_domains),
+            "nextChange": None if status is None else status.next_change,
+        }
+
 
 async def read_policies(session: Session) -> list[StoredPolicy]:
     """List the policies; none if their CRD is not installed."""
@@ -42,14 +62,14 @@ async def read_policies(session: Session) -> list[StoredPolicy]:
 def print_policies(printer: Printer, policies: Sequence[StoredPolicy]) -> None:
     """Print each policy's remaining budget and whether it is open."""
     table = Table(_COLUMNS)
-    for policy, status in policies:
+    for stored in policies:
+        policy, status = stored
         if status is None:
-            table.add((policy.name, "", "", "", "", "unknown" if policy.spec else "invalid", ""), {}, "")
+            table.add((policy.name, "", "", "", "", stored.state, ""), {}, "")
             continue
-        state = "invalid" if policy.spec is None else "open" if status.open else "closed"
         counts = (status.matched_nodes, status.unavailable_nodes, "no limit" if status.room is None else status.room)
         domains = shortened(status.open_domains, _DOMAINS_SHOWN)
-        table.add((policy.name, *counts, domains, state, status.next_change or ""), {}, "")
+        table.add((policy.name, *counts, domains, stored.state, status.next_change or ""), {}, "")
     if table.rows:
         printer.line("")
         printer.table(table, empty="")

@@ -9,20 +9,24 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+import msgspec
+
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.cli.cluster.found import known
 from nodewright.cli.cluster.session import Session
-from nodewright.cli.cluster.view import look
+from nodewright.cli.cluster.view import listed, look
 from nodewright.cli.explain.at_work import leaderless
 from nodewright.cli.explain.explain import DUE, Explanation, explain, grouped
 from nodewright.cli.explain.held import Held
-from nodewright.cli.explain.policies import print_policies, read_policies
+from nodewright.cli.explain.policies import StoredPolicy, print_policies, read_policies
 from nodewright.cli.explain.refusals import refusals
+from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Printer, Table
 from nodewright.cli.output.watch import View
-from nodewright.model.objects import NodeWrightObject
+from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.reason import Code
+from nodewright.operator.caches import api_resources as resources
 from nodewright.words import counted, shortened
 
 _COLUMNS: Final = (
@@ -64,9 +68,10 @@ async def show(session: Session, name: str | None) -> int:
     """Print the overview; the exit code is 0 whatever the state of the rollouts."""
     crs = await session.nodewrights() if name is None else [await session.nodewright(name)]
     rollouts = sorted([await _rollout(session, cr) for cr in crs], key=lambda each: (each.priority, each.view.name))
+    policies = await _policies_by_name(session, crs) if session.flags.output in (Output.JSON, Output.YAML) else {}
     table = Table(_COLUMNS)
     for rollout in rollouts:
-        _add(table, rollout)
+        _add(table, rollout, policies.get(rollout.view.name, ()))
     session.printer.table(table, empty='The cluster has no NodeWright. Run "nodewright init" to print an example.')
     if session.flags.output.is_for_people and not session.flags.no_headers:
         _print_budgets(session.printer, rollouts)
@@ -90,6 +95,19 @@ async def _rollout(session: Session, cr: NodeWrightObject) -> _Rollout:
     return _Rollout(view, spec.priority, spec.deployment_policy, deleting, reasons)
 
 
+async def _policies_by_name(session: Session, crs: Sequence[NodeWrightObject]) -> dict[str, list[StoredPolicy]]:
+    """Map each NodeWright's name to the MaintenancePolicies that select at least one of its nodes."""
+    policies = await read_policies(session) if crs else []
+    if not policies:
+        return {}
+    nodes = [msgspec.json.decode(raw, type=Node) for raw in await listed(session, resources.NODE)]
+    found = {}
+    for cr in map(known, crs):
+        labels = [node.metadata.labels for node in nodes if cr.selects(node)]
+        found[cr.name] = [each for each in policies if any(map(each.policy.selects, labels))]
+    return found
+
+
 def _reasons(found: Explanation) -> list[_Reason]:
     """Return one reason for each code. Conditions repeat the reasons, so they are used only if no node is waiting."""
     by_code: dict[str, list[tuple[str, list[Held]]]] = {}
@@ -103,7 +121,7 @@ def _reasons(found: Explanation) -> list[_Reason]:
     return reasons or [_Reason(code, message) for code, message in found.conditions.items()]
 
 
-def _add(table: Table, rollout: _Rollout) -> None:
+def _add(table: Table, rollout: _Rollout, policies: Sequence[StoredPolicy]) -> None:
     view = rollout.view
     complete, total = view.counts
     status = "deleting" if rollout.deleting else view.status.status or Status.UNKNOWN.value
@@ -117,6 +135,7 @@ def _add(table: Table, rollout: _Rollout) -> None:
         "compartments": {
             name: each.model_dump(by_alias=True) for name, each in sorted(view.status.compartment_statuses.items())
         },
+        "maintenancePolicies": [each.to_plain() for each in policies],
         "reasons": [{"reason": r.code, "message": r.message, "nodes": list(r.nodes)} for r in rollout.reasons],
     }
     row = (view.name, status, f"{complete}/{total}", running, failed, blocked)

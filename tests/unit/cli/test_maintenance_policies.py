@@ -107,6 +107,31 @@ def test_status_shows_the_room_of_each_policy(cluster: World) -> None:
     assert cluster.run("status").out.splitlines()[-1].split() == ["fleet", "9", "2", "1", "r1", "closed", MONDAY]
 
 
+def test_status_as_json_lists_the_policies_that_select_each_nodewrights_nodes(cluster: World) -> None:
+    """CLI-20, BUD-14."""
+    cluster.cr("all")
+    cluster.cr("one", nodeSelectors={"matchLabels": {"rack": "r0"}})
+    assert [each["maintenancePolicies"] for each in cluster.run("status -o json").json] == [[], []]
+    cluster.load(policy())
+    cluster.load(policy("rack", nodeSelector={"matchLabels": {"rack": "r1"}}))
+    status = {"matchedNodes": 9, "unavailableNodes": 2, "room": 0, "openDomains": ["r1"], "nextChange": MONDAY}
+    cluster.patch(f"/apis/{keys.API_VERSION}/maintenancepolicies/fleet/status", {"status": status})
+    fleet = {"name": "fleet", "state": "closed", **status}
+    rack = {"name": "rack", "state": "unknown", **dict.fromkeys(status), "openDomains": []}
+    found = cluster.run("status -o json").json
+    assert {each["name"]: each["maintenancePolicies"] for each in found} == {"all": [fleet, rack], "one": [fleet]}
+    assert yaml.safe_load(cluster.run("status -o yaml").out)[1]["maintenancePolicies"] == [fleet]
+
+
+def test_status_as_json_notes_that_it_may_not_list_policies(cluster: World) -> None:
+    """CLI-20."""
+    cluster.cr()
+    cluster.load(policy())
+    cluster.forbidden.add("maintenancepolicies")
+    done = cluster.run("status -o json")
+    assert (done.code, done.json[0]["maintenancePolicies"], "maintenancepolicies" in done.err) == (0, [], True)
+
+
 @pytest.mark.parametrize(
     ("spec", "verdict", "text"),
     [
