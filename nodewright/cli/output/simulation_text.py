@@ -416,4 +416,4 @@ def _reasons(unfinished: Iterable[Unfinished]) -> Iterable[str]:
             text, release = members[0].text, members[0].release
         why = f"{code}: {text}" if code else "no reason given"
         yield f"{len(nodes)} {status.replace('_', ' ')}: {shortened(nodes, SHOWN)}"
-        yield f"  {why}{f'; {release}' if release else ''}"
+        yield f"  {why}{f'; unblocks when {release}' if release else ''}"

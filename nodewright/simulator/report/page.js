@@ -495,7 +495,8 @@
     const lines = [
       ...row.says.map(([since, status, reason]) => {
         const [code, text, release] = R.reasons[reason];
-        return [since, word(status), [code, text].filter(Boolean).join(": ") + (release ? `; ${release}` : "")];
+        const remedy = release ? `; unblocks when ${release}` : "";
+        return [since, word(status), [code, text].filter(Boolean).join(": ") + remedy];
       }),
       ...row.spans.map((s) => [
         s[SPAN.START],

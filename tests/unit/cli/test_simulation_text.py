@@ -40,7 +40,7 @@ def test_a_failure_says_how(outcome: str, how: str) -> None:
 def timeline() -> Timeline:
     made = Timeline(lambda: 0.0, epoch=0.0)
     for node in ("n1", "n2"):
-        made.said("c", node, status="erroring", code="StageFailed", text=f"failed on {node}", release="rerun it")
+        made.said("c", node, status="erroring", code="StageFailed", text=f"failed on {node}", release="you rerun it")
     made.said("c", "n3", status="complete", code="", text="", release="")
     return made
 
@@ -52,7 +52,7 @@ def test_nodes_with_the_same_reason_are_one_line() -> None:
         Console(file=text, width=100), Outcome(seed=0, nodes=3, ending=Ending.STUCK, seconds=1.0, crs=(cr,)), wall=1.0
     )
     assert "2 erroring: n1, n2" in text.getvalue()
-    assert "StageFailed: failed on the node; rerun it" in text.getvalue()
+    assert "StageFailed: failed on the node; unblocks when you rerun it" in text.getvalue()
 
 
 def test_the_live_table_fits_eighty_columns() -> None:
