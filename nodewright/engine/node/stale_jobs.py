@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
-from nodewright.engine.node.job_views import JobView
+from nodewright.engine.node.job_views import JobView, Reboot
 from nodewright.engine.node.recording import failed_for_good, speaks_for
 from nodewright.model.node_state import Entry, NodeState, Stage, State
 from nodewright.workloads.claims import package_label
@@ -49,7 +49,8 @@ def _spoken_for(view: JobView, entries: NodeState, labelled: Mapping[str, Entry]
 
 
 def _unfinished_is_stale(scope: Scope, view: JobView, entry: Entry | None) -> str | None:
-    if view.package is None and not view.claim.stage.is_uninstall:
+    # The host is going down. Without its Job, the node would be uncordoned or start other stages meanwhile (SAF-5).
+    if view.package is None and not view.claim.stage.is_uninstall and view.reboot is not Reboot.AWAITED:
         return "its package or version is no longer in the spec"
     if scope.deleting and view.package is not None and view.package not in scope.uninstalls:
         return "its NodeWright is being deleted"

@@ -70,6 +70,31 @@ def test_an_edit_during_the_shutdown_does_not_ask_for_a_second_reboot(edit):
     assert (world.status("n1"), [what for what, _ in world.started].count(REBOOT)) == ("complete", 1)
 
 
+TOOLS = {"tools": package()}
+EDITS = {
+    "higher version": (kernel(), kernel("2.0.0")),
+    "lower version": (kernel(), kernel("0.9.0")),
+    "another package": (kernel(), TOOLS),
+    "removed": (kernel() | TOOLS, TOOLS),
+}
+
+
+@pytest.mark.parametrize("comes_back", [True, False])
+@pytest.mark.parametrize("edit", EDITS)
+def test_a_version_that_leaves_the_spec_during_the_shutdown_keeps_the_node_until_its_reboot_ends(edit, comes_back):
+    """SAF-5, JOB-10: no stage starts on a host that is going down, and no other node takes its place."""
+    before, after = EDITS[edit]
+    world = shutting_down(before)
+    world.cr(packages=after, **ONE)
+    later(world, 10)
+    assert is_held(world)
+    assert world.status("n2") == "waiting"
+    world.boot("n1", "new" if comes_back else "old", ready="True" if comes_back else "Unknown")
+    later(world, 10 if comes_back else 4000)
+    began = [what for what, _ in world.started]
+    assert (began.count(REBOOT), began[-1] == REBOOT) == (1, False)
+
+
 def test_a_node_that_stays_ready_goes_on_with_a_warning():
     """SAF-5: the operator asks to be woken for the deadline."""
     world = shutting_down()
