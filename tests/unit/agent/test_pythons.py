@@ -18,17 +18,16 @@ MINORS = (9, 10, 11, 12, 13)
 
 
 def interpreter(minor: int) -> str | None:
-    """A Python of that version, on the path or where pyenv keeps them; a shim may be there without
-    what it stands for.
-    """
+    """The executable of that Python version. A pyenv shim may be empty, or depend on the environment."""
     found = [shutil.which(f"python3.{minor}")]
     if pyenv := shutil.which("pyenv"):
         versions = Path(subprocess.run([pyenv, "root"], capture_output=True, text=True, check=True).stdout.strip())
         found += [str(each) for each in sorted(versions.glob(f"versions/3.{minor}.*/bin/python3.{minor}"))]
     for each in filter(None, found):
-        asked = subprocess.run([each, "-c", "import sys; print(sys.version_info[1])"], capture_output=True, check=False)
-        if asked.returncode == 0 and asked.stdout.strip() == str(minor).encode():
-            return each
+        code = f"import sys; assert sys.version_info[1] == {minor}; print(sys.executable)"
+        asked = subprocess.run([each, "-c", code], capture_output=True, text=True, check=False)
+        if asked.returncode == 0:
+            return asked.stdout.strip()
     return None
 
 

@@ -273,6 +273,7 @@ async def test_the_service_account_never_stands_in_for_what_was_asked_for(
         await load_config(None)
 
 
+@pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning:kubernetes_asyncio.*")  # Python 3.12
 async def test_the_gcp_auth_provider_of_old_kubeconfigs_works(tmp_path: Path) -> None:
     user = {"auth-provider": {"name": "gcp", "config": {"access-token": "t", "expiry": "2100-01-01T00:00:00Z"}}}
     config = await load_config(kubeconfig(tmp_path / "config", cluster={"server": "https://x"}, user=user))
