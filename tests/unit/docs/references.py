@@ -40,7 +40,10 @@ def values() -> str:
             default = f"`{json.dumps(given[name], ensure_ascii=False)}`" if name in given else ""
             yield (f"`{path}{name}`", kind, default, field["description"])
 
-    text = "# Values of the chart\n\nA value that is not here is refused. Where no default is shown the operator's applies.\n\n"
+    text = (
+        "# Values of the chart\n\n"
+        "The chart rejects values that are not listed here. Where no default is shown, the operator's applies.\n\n"
+    )
     return text + table(("value", "type", "default", "meaning"), list(rows(schema, defaults, "")))
 
 
@@ -54,9 +57,10 @@ def metrics() -> str:
         labels = dict.fromkeys(key for sample in family.samples for key in sample.labels if key != "le")
         rows.append((f"`{name}`", family.type, ", ".join(f"`{key}`" for key in labels), family.documentation))
     text = (
-        "# Metrics\n\nWhat `/metrics` serves. With `PUBLISH_LEGACY_METRICS` every series of a NodeWright is also there as `skyhook_*`,\n"
-        "with the label `skyhook_name` in place of `nodewright_name`. Only the replica that leads has series of rollouts;\n"
-        "those of a NodeWright go with it.\n"
+        "# Metrics\n\n"
+        "`/metrics` serves these series. With `PUBLISH_LEGACY_METRICS`, each series of a NodeWright also appears as\n"
+        "`skyhook_*`, with the label `skyhook_name` instead of `nodewright_name`. Only the leader exports rollout\n"
+        "series. Deleting a NodeWright removes its series.\n"
         "`strategy` is `fixed`, `linear`, `exponential` or `unknown`.\n"
         "Without a DeploymentPolicy it is `fixed`, and `policy_name` is `legacy`.\n"
         "Histograms have `_bucket`, `_sum` and `_count`.\n\n"
@@ -74,8 +78,7 @@ def fields() -> str:
                 [f"one of {', '.join(str(each) or 'nothing' for each in schema['enum'])}"] if "enum" in schema else []
             )
             limits += [f"{word} {schema[key]}" for key, word in _LIMITS.items() if key in schema]
-            limits += ["of a pattern"] if "pattern" in schema else []
-            limits += ["of a pattern"] if "pattern" in schema else []
+            limits += ["must match a pattern"] if "pattern" in schema else []
             default = f"`{json.dumps(schema['default'])}`" if "default" in schema else "required" if required else ""
             meaning = " ".join(schema.get("description", "").split())
             yield (f"`{path}`", kind, "; ".join(limits), default, meaning)
