@@ -11,7 +11,7 @@ from nodewright.model.pick import DEFAULT_COMPARTMENT
 from nodewright.model.reason import Code, Reason
 from nodewright.words import shortened
 
-_COMPARTMENT: Final = re.compile(r" in compartment (\S+) ")
+_COMPARTMENT: Final = re.compile(r" in compartment (\S+)")
 _SHOWN: Final = 5
 Members = Mapping[str, Sequence[str]]
 """Maps each compartment to the unfinished nodes of its batch."""
@@ -36,4 +36,4 @@ def release_by(reason: Reason, members: Members) -> str:
     names = sorted(members.get(where[1] if where else DEFAULT_COMPARTMENT, ()))
     if not names:
         return reason.release
-    return f"the nodes in the batch finish: {shortened(names, _SHOWN)}"
+    return f"{reason.release}: {shortened(names, _SHOWN)}"

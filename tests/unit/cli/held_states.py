@@ -64,7 +64,7 @@ def draining(**fields: Any) -> Shown:
     return world
 
 
-@state("BatchFull", "size 1", "nodes in the batch finish", "kubectl nodewright watch tuning")
+@state("BatchFull", "size 1", "every node in the batch has finished", "kubectl nodewright watch tuning")
 def the_batch_is_full() -> Shown:
     world = Shown("n0", "n1")
     world.cr(packages=KERNEL, interruptionBudget={"count": 1})

@@ -72,9 +72,13 @@ def held_by(world: Shown, node: str = "n1") -> Held:
     return next(each for each in world.explained().held if each.node == node)
 
 
-def test_a_full_batch_names_the_nodes_that_it_waits_for() -> None:
+@pytest.mark.parametrize(
+    ("pacing", "release"),
+    [("Batches", "every node in the batch has finished"), ("Rolling", "a node in progress finishes")],
+)
+def test_a_full_batch_names_the_nodes_that_it_waits_for(pacing: str, release: str) -> None:
     """CLI-10: what holds one of them holds all behind it, also where its compartment is one of many."""
-    assert held_by(the_batch_is_full()).release == "the nodes in the batch finish: n0"
+    assert held_by(the_batch_is_full()).release == "every node in the batch has finished: n0"
     world = Shown("n0", "n1", "n2", "n3")
     for node in ("n2", "n3"):
         world.label(node, pool="a")
@@ -82,10 +86,10 @@ def test_a_full_batch_names_the_nodes_that_it_waits_for() -> None:
     world.policy(
         default={"budget": {"count": 1}}, compartments=[{"name": "a", "selector": selector, "budget": {"count": 1}}]
     )
-    world.cr(packages=KERNEL, deploymentPolicy="policy")
+    world.cr(packages=KERNEL, deploymentPolicy="policy", pacing=pacing)
     world.settle()
-    assert held_by(world, "n1").release == "the nodes in the batch finish: n0"
-    assert held_by(world, "n3").release == "the nodes in the batch finish: n2"
+    assert held_by(world, "n1").release == f"{release}: n0"
+    assert held_by(world, "n3").release == f"{release}: n2"
 
 
 RERUN: Final = "kubectl nodewright package rerun kernel --nodewright tuning --node"

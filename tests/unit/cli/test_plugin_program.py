@@ -445,12 +445,27 @@ def test_a_refusal_says_who_may() -> None:
 @pytest.mark.parametrize(
     ("status", "reason", "message", "said"),
     [
-        (503, "ServiceUnavailable", "etcd is away", "GET /api/v1/nodes: 503: etcd is away; check its health with `kubectl"),
+        (
+            503,
+            "ServiceUnavailable",
+            "etcd is away",
+            "GET /api/v1/nodes: 503: etcd is away; check its health with `kubectl",
+        ),
         (502, "", "<html><body>Bad gateway</body></html>", "GET /api/v1/nodes: 502; check its health with `kubectl"),
-        (429, "TooManyRequests", "too many requests", "GET /api/v1/nodes: 429: too many requests; check its health with `kubectl"),
+        (
+            429,
+            "TooManyRequests",
+            "too many requests",
+            "GET /api/v1/nodes: 429: too many requests; check its health with `kubectl",
+        ),
         (410, "Expired", "too old", "GET /api/v1/nodes: 410: too old; check its health with `kubectl"),
         (400, "", "Client sent an HTTP request to an HTTPS server.\n", "HTTPS server; check --kubeconfig"),
-        (500, "InternalError", 'failed calling webhook "x": no endpoints', "check that the NodeWright operator is running"),
+        (
+            500,
+            "InternalError",
+            'failed calling webhook "x": no endpoints',
+            "check that the NodeWright operator is running",
+        ),
     ],
 )
 def test_a_server_that_does_not_answer_as_it_should_is_told_with_a_way_out(
