@@ -70,6 +70,7 @@ def test_ten_times_the_packages_cost_a_pass_ten_times_as_much(made: Callable[[in
     """
     worlds = made(12), made(120)
     assert all(world.jobs for world in worlds)
+    instructions(made(12).plan)  # Python 3.13 misses instructions the first time that it traces a function
     few, many = (instructions(world.plan) for world in worlds)
     assert many < 11 * few
 

@@ -174,7 +174,12 @@ def test_reviews_with_something_changed_in_them_are_answered(served: Served, bod
     check_answer(*served.post(path, json.dumps(body).encode()))
 
 
-@pytest.mark.parametrize("unreadable", [b'"\xff"', b"1e999", b'"\\ud800"', b"[" * 2000 + b"]" * 2000])
+TOO_DEEP: Final = 100_000
+"""More levels than any supported Python can decode; 3.13 decodes several thousand."""
+UNREADABLE: Final = [b'"\xff"', b"1e999", b'"\\ud800"', pytest.param(b"[" * TOO_DEEP + b"]" * TOO_DEEP, id="deep")]
+
+
+@pytest.mark.parametrize("unreadable", UNREADABLE)
 @pytest.mark.parametrize("path", SERVED)
 def test_what_cannot_be_decoded_is_refused_wherever_it_stands(served: Served, path: str, unreadable: bytes) -> None:
     """Of a member that nobody looks into, too: what is allowed was read whole."""
@@ -219,7 +224,7 @@ OLD_OBJECT: Final = review(
     {**cr({}), "apiVersion": "skyhook.nvidia.com/v1alpha1"},
 )
 OLD_VERSION: Final = review({**cr({}), "apiVersion": f"{keys.GROUP}/v1alpha0"})
-DEEP: Final = json.dumps(review("here")).replace('"here"', '{"a":' * 5000 + "1" + "}" * 5000).encode()
+DEEP: Final = json.dumps(review("here")).replace('"here"', '{"a":' * TOO_DEEP + "1" + "}" * TOO_DEEP).encode()
 
 
 def test_bad_input_is_told_what_is_wrong_with_it(served: Served) -> None:
