@@ -64,7 +64,9 @@ MOVED = {
     "nodewright.engine.disruption.drain:EMPTY_DIR": "nodewright.model.blocking_pod:EMPTY_DIR",
     "nodewright.engine.disruption.drain:MULTIPLE": "nodewright.model.blocking_pod:MULTIPLE",
     "nodewright.engine.disruption.drain:UNMANAGED": "nodewright.model.blocking_pod:UNMANAGED",
-    "nodewright.engine.disruption.drain:concerns_no_drain": "nodewright.engine.disruption.pod_selection:concerns_no_drain",
+    "nodewright.engine.disruption.drain:concerns_no_drain": (
+        "nodewright.engine.disruption.pod_selection:concerns_no_drain"
+    ),
     "nodewright.engine.evidence": "nodewright.engine.node.evidence",
     "nodewright.engine.facts": "nodewright.engine.node.facts",
     "nodewright.engine.foreign": "nodewright.engine.writes.foreign_configmaps",
@@ -168,8 +170,12 @@ MOVED = {
     "nodewright.operator.write_pool": "nodewright.operator.writes.write_pool",
     "nodewright.simulator.controllers": "controller_runtime.testing.controllers",
     "nodewright.simulator.controllers.picture": "controller_runtime.testing.controllers.shared_informers",
-    "nodewright.simulator.controllers.picture:Picture": "controller_runtime.testing.controllers.shared_informers:SharedInformers",
-    "nodewright.simulator.embedded_process:kubectl_or_none": "controller_runtime.testing.control_plane.cluster:kubectl_or_none",
+    "nodewright.simulator.controllers.picture:Picture": (
+        "controller_runtime.testing.controllers.shared_informers:SharedInformers"
+    ),
+    "nodewright.simulator.embedded_process:kubectl_or_none": (
+        "controller_runtime.testing.control_plane.cluster:kubectl_or_none"
+    ),
     "nodewright.simulator.kubelets": "controller_runtime.testing.kubelets",
     "nodewright.simulator.ledger": "controller_runtime.testing.ledger",
     "nodewright.simulator.rules": "controller_runtime.testing.rules",
