@@ -39,6 +39,7 @@ PUBLIC = re.compile(
 DEMO = "deploy/samples/demo.yaml"
 OFFLINE = {"simulate": f"{DEMO} --nodes 2 --fail node=node-0001:fail=1", "lint": "{faulty}"}
 ONLINE = {
+    "status": "",
     "explain": "fleet",
     "plan": "-f {changed}",
     "diff": "-f {changed}",
