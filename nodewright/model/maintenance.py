@@ -1,6 +1,6 @@
 """A MaintenancePolicy as the engine reads it."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from nodewright.api.calendar import Calendar, read_freezes
@@ -27,6 +27,12 @@ class Maintenance:
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Whether the policy applies to a node with these labels."""
         return self.selector.matcher(labels)
+
+
+def nodes_that_go_together(policies: Iterable[Maintenance], labels: Mapping[str, Mapping[str, str]]) -> frozenset[str]:
+    """Return the nodes that start with their whole domain (BUD-6). `labels` maps each node's name to its labels."""
+    grouping = [each for each in policies if each.spec and each.spec.topology and each.spec.topology.together]
+    return frozenset(node for node, own in labels.items() if any(each.selects(own) for each in grouping))
 
 
 def read_maintenance(name: str, raw_spec: object) -> Maintenance:

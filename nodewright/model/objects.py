@@ -373,7 +373,7 @@ class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
     def finished(self) -> bool:
         """Whether the Job is Complete or Failed (JOB-12). `FailureTarget` alone does not count."""
         # Called for every Job in every reconcile. A generator is three times slower.
-        for condition in self.status.conditions:  # noqa: SIM110
+        for condition in self.status.conditions:
             if condition.status == "True" and condition.type in ("Complete", "Failed"):
                 return True
         return False

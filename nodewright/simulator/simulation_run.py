@@ -19,6 +19,7 @@ from controller_runtime.testing.virtual_time import EPOCH, VirtualLoop, run_virt
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.manifests.reader import ManifestError, Manifests
+from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
 from nodewright.simulator.durations import Durations
@@ -393,8 +394,7 @@ class _Simulation:
         later = (note for each in self._request.later for note in each.manifests.notes)
         unused = [] if kubelets is None else kubelets.never_applied()
         labels = {item["metadata"]["name"]: item["metadata"]["labels"] for item in self._request.nodes.items}
-        grouping = [p for p in self._history[-1][1] if p.spec and p.spec.topology and p.spec.topology.together]
-        together = {node for node, own in labels.items() if any(policy.selects(own) for policy in grouping)}
+        together = nodes_that_go_together(self._history[-1][1], labels)
         crs: list[CrOutcome] = [
             cr_outcome(name, self._status(name), self._timeline, spec, together=together)
             for name, spec in self._nodewrights.items()

@@ -22,6 +22,7 @@ from nodewright.cli.output.past_cordons import completed_at, last_cordon
 from nodewright.cli.output.simulation_text import cost_lines
 from nodewright.engine.node.progress import seconds
 from nodewright.model import pick
+from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.objects import Job, ObjectMeta, owner_uid
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.pick import Pick
@@ -169,7 +170,10 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
     if bare:
         notes.append(f"the stages of {counted(len(bare), 'complete node')} are not drawn: their Jobs were deleted")
     source: Any = sight.stores.nodewrights.get(cr.name)
-    found = cr_outcome(cr.name, msgspec.json.decode(source.status), timeline, cr.spec)
+    policies = sight.snapshot(cr).maintenance
+    labels = {node.name: node.metadata.labels for node in sight.stores.nodes.values() if node.name in outcomes}
+    together = nodes_that_go_together(policies, labels)
+    found = cr_outcome(cr.name, msgspec.json.decode(source.status), timeline, cr.spec, together=together)
     outcome = Outcome(
         seed=0,
         nodes=len(outcomes),
@@ -178,8 +182,7 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
         crs=(found,),
         notes=tuple(notes),
     )
-    if policies := sight.snapshot(cr).maintenance:
-        labels = {node.name: node.metadata.labels for node in sight.stores.nodes.values() if node.name in outcomes}
+    if policies:
         schedule = schedule_of([(0.0, policies)], labels, timeline, start=began, end=outcome.seconds)
         outcome = replace(outcome, schedule=schedule)
     title = f"Rollout of {cr.name} on {counted(len(outcomes), 'node')}"

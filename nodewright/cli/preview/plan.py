@@ -18,6 +18,7 @@ from nodewright.cli.preview.local_stores import apply_config, complete_node, ima
 from nodewright.cli.preview.package_steps import steps_of
 from nodewright.cli.preview.plan_text import print_foreseen
 from nodewright.manifests.reader import Document
+from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
 
@@ -107,10 +108,8 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
 
 
 def _together(sight: Sight) -> frozenset[str]:
-    """Return the nodes that start with their whole domain (BUD-6)."""
-    policies = [p for p in sight.catalog.maintenance() if p.spec and p.spec.topology and p.spec.topology.together]
-    nodes = sight.stores.nodes.values()
-    return frozenset(node.name for node in nodes if any(each.selects(node.metadata.labels) for each in policies))
+    labels = {node.name: node.metadata.labels for node in sight.stores.nodes.values()}
+    return nodes_that_go_together(sight.catalog.maintenance(), labels)
 
 
 def _reach_opening(sight: Sight, outcomes: Mapping[str, NodeOutcome], found: Foreseen) -> bool:

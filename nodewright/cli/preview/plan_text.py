@@ -69,8 +69,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
     for text in dict.fromkeys(reason.text for reason in found.waits.values()):
         line(f"  {shortened([name for name, why in found.waits.items() if why.text == text], most)}: {text}")
     for row in rows:
-        batch = "rolling" if row.batch is None else row.batch
-        table.add((row.compartment, batch, len(row.nodes), shortened(row.nodes, most)), {}, f"node/{row.nodes[0]}")
+        label = "rolling" if row.batch is None else row.batch
+        table.add((row.compartment, label, len(row.nodes), shortened(row.nodes, most)), {}, f"node/{row.nodes[0]}")
     if found.batches:
         printer.table(table, empty="")
     for reason in dict.fromkeys(found.held.values()):
