@@ -93,7 +93,7 @@ def test_a_failing_history_becomes_short() -> None:
     assert kept.count('"do"') <= 3, kept
 
 
-def test_kept_histories_stay_mended() -> None:
+def test_kept_histories_stay_fixed() -> None:
     """Each once broke an invariant."""
     kept = sorted(str(path) for path in (HERE / "regressions").glob("*.json"))
     if kept:

@@ -221,7 +221,7 @@ def evaluate(
         cordon_ahead_of_interrupt=any(_comes_to_interrupt(scope, p) for p in under_way),
         cordon_ahead=any(not p.begun and _needs_cordon(scope, p) for p in left),
         unavailable=_counts_failures(scope) and not ignored and (node.spec.unschedulable or not is_ready(node)),
-        unverified_reboot=any(_has_rebooted(scope, p) for p in left),
+        unverified_reboot=any(_has_rebooted(scope, p, entries) for p in left),
         may_be_new=may_be_new(node, scope.settings),
     )
     if facts.unavailable and facts.outcome is None and not complete and scope.is_batched and is_silent(node):
@@ -259,9 +259,18 @@ def _counts_failures(scope: Scope) -> bool:
     return scope.settings.failed_nodes_hold_budget and not scope.deleting
 
 
-def _has_rebooted(scope: Scope, package: PackageFacts) -> bool:
+def _has_rebooted(scope: Scope, package: PackageFacts, entries: NodeState) -> bool:
+    """Whether the package, in this version or the one before, is between its reboot and the end of `post-interrupt`."""
     interrupt = scope.spec.packages[package.name].interrupt
-    return package.stage is Stage.POST_INTERRUPT and interrupt is not None and interrupt.type is InterruptType.REBOOT
+    if interrupt is None or interrupt.type is not InterruptType.REBOOT:
+        return False
+    return any(entry.name == package.name and _awaits_post_interrupt(entry) for entry in entries.values())
+
+
+def _awaits_post_interrupt(entry: Entry) -> bool:
+    if entry.stage is Stage.POST_INTERRUPT:
+        return entry.state in (State.IN_PROGRESS, State.ERRORING)
+    return entry.at(Stage.INTERRUPT, State.COMPLETE)
 
 
 def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:

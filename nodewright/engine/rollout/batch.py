@@ -135,7 +135,7 @@ def begin(
     for node in members.resuming:
         if node.name not in refused:
             batch.go_on(node, members.ending)
-    batch.shut = batch.closed(waits_for_outcomes=members.undecided > 0)
+    batch.shut = batch.closed(waits_for_outcomes=members.undecided + members.ending > 0)
     batch.was_empty = not batch.slots
     return batch
 

@@ -114,14 +114,19 @@ def test_a_taint_does_not_free_the_place_when_only_the_pick_records_the_failure(
     assert not world.nodes["n2"].spec.unschedulable
 
 
-def test_a_node_that_is_tainted_after_its_reboot_keeps_its_place():
-    """SAF-1: it has not failed, so nothing is stalled."""
+@pytest.mark.parametrize("version", ["1.0.0", "1.1.0", "0.9.0"])
+@pytest.mark.parametrize("stage", ["interrupt", "post-interrupt"])
+def test_a_node_that_is_tainted_after_its_reboot_keeps_its_place(stage, version):
+    """SAF-1: also under another version. It has not failed, so nothing is stalled."""
     world = World("n1", "n2")
-    world.outcomes["n1:kernel-1.0.0:interrupt"] = "hang"
+    world.outcomes[f"n1:kernel-1.0.0:{stage}"] = "hang"
     roll(world, fields={"interrupt": {"type": "reboot"}})
     world.taint("n1", ("node.kubernetes.io/network-unavailable", "NoSchedule"))
+    if stage == "interrupt":
+        world.outcomes.clear()
+        world.run()
+    roll(world, version=version, fields={"interrupt": {"type": "reboot"}})
     world.outcomes.clear()
-    world.run()
     assert (world.statuses(), stalled(world)) == ({"n1": "blocked", "n2": "waiting"}, None)
     world.taint("n1")
     world.run()
