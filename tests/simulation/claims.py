@@ -8,8 +8,10 @@ from telling it.
 
 import math
 from abc import ABC, abstractmethod
+from collections import Counter
 from typing import Any, Final
 
+from controller_runtime.testing.api_server import ApiRequest
 from nodewright.model.objects import Pod
 from tests.faults import claims as shared
 from tests.faults.journal import ClusterState, Moment
@@ -19,6 +21,8 @@ from tests.simulation.journal import Journal, Write
 
 REJOIN_SECONDS: Final = 120.0
 """A node that was taken out or put back by hand may exceed the budget for as long as its stages may take."""
+REJECTIONS: Final = 4
+"""After this many rejected writes in a row, a node with neither a Job nor a cordon gives up its slot (ROL-20a)."""
 COUNTER: Final = "example.com/counter"
 
 
@@ -30,6 +34,8 @@ class Claims:
         self.doubt_until = 0.0
         self.reset_at: dict[tuple[str, str], float] = {}
         self.rejoined_at: dict[str, float] = {}
+        self.rejections = Counter[str]()
+        """By node, the operator's writes that were rejected since the last one that was stored."""
         self.spoken: list[tuple[str, Any]] = []
         for cr in crs:
             self.spoken += [
@@ -52,6 +58,8 @@ class Claims:
     def see(self, moment: Write, cluster: ClusterState) -> list[str]:
         """What this write contradicts."""
         found = []
+        if moment.kind == "Node" and moment.by_operator:
+            del self.rejections[moment.name]
         for index, (name, claim) in enumerate(self.spoken):
             claim.see(moment, cluster)
             fresh = claim.broken[self._told[index] :]
@@ -72,6 +80,11 @@ class Claims:
     def was_reset(self, cr: str, node: str, journal: Journal) -> None:
         """CHG-14."""
         self.reset_at[cr, node] = journal.time()
+
+    def was_rejected(self, request: ApiRequest) -> None:
+        """A fault has rejected the request."""
+        if request.method == "PATCH" and request.user_agent.startswith("operator") and "/nodes/" in request.path:
+            self.rejections[request.path.partition("/nodes/")[2].removesuffix("/status")] += 1
 
     def rejoined(self, node: str, journal: Journal) -> None:
         """Ignored, tainted or relabelled, or not any more."""
@@ -121,6 +134,7 @@ class Budget(shared.BudgetHolds):
                 self._known.append((moment.time, budget))
         if moment.kind == "Node":
             self._seen_nodes.add(moment.name)
+        self._under_way -= {name for name in self._claims.rejections if self._is_set_aside(name, cluster)}
         super().see(moment, cluster)
 
     def _began(self, name: str, moment: Moment) -> None:
@@ -136,12 +150,18 @@ class Budget(shared.BudgetHolds):
         """Not one that reads complete and has lost its cordon: its pick is over in the patch after that, which others
         do not wait for.
         """
-        if not super()._is_under_way(name, cluster):
+        if not super()._is_under_way(name, cluster) or self._is_set_aside(name, cluster):
             return False
         node, jobs = cluster.nodes[name], self._jobs.get(name, {}).values()
         shown = node.metadata.annotations
         through = shown.get(f"{KEY}/status_{self._cr}") == "complete" and f"{KEY}/cordon_{self._cr}" not in shown
         return not through or any(holds(job) for job in jobs)
+
+    def _is_set_aside(self, name: str, cluster: ClusterState) -> bool:
+        if self._claims.rejections[name] < REJECTIONS or name not in cluster.nodes:
+            return False
+        is_cordoned = f"{KEY}/cordon_{self._cr}" in cluster.nodes[name].metadata.annotations
+        return not is_cordoned and not any(holds(job) for job in self._jobs.get(name, {}).values())
 
     def _allowed(self, now: float) -> int | None:
         window = UNDER_WAY_SECONDS if not self._claims.in_doubt(now) else 1e9

@@ -96,6 +96,8 @@ class Faults:
         """Until when a process hears nothing about its lease."""
         self.answered: Callable[[ApiRequest, ApiResponse], None] = lambda request, answer: None
         """Sees what each request came to, heard or not."""
+        self.rejected: Callable[[ApiRequest], None] = lambda request: None
+        """Sees each request that a fault rejects with an error status."""
         self._now = now
         self._after: dict[int, Fault | Deadly] = {}
         self._dead = dead
@@ -143,6 +145,7 @@ class Faults:
             case "lost":
                 return Fault(lost=True)
             case "403" | "409" | "410" | "422" | "500" | "503":
+                self.rejected(request)
                 return Fault(answer=refusal(int(armed.effect)))
             case "429":
                 return Fault(answer=refusal(429, seconds))

@@ -133,6 +133,7 @@ class World:
         self.completions = CompleteIsTrue(list(scenario.crs), self.hosts)
         self.claims.also("host", self.completions)
         self.faults.answered = self._answered
+        self.faults.rejected = self.claims.was_rejected
         self.storm = Storm()
         self.hand = Hand(self.server, self.journal, self.claims)
         self.workloads = Workloads(self.hand, self.journal, scenario.workloads)
