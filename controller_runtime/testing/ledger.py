@@ -1,8 +1,8 @@
 """The execution ledger: a record of what ran on the simulated nodes, independent of the cluster's objects.
 
-Fault tests check against it that no stage ran twice or was lost. The kubelets add an entry when a container starts and
-when it ends. With a path, each entry is also appended as a JSON line in one `write`, so a killed simulator loses
-nothing.
+Fault tests use the ledger to check that no stage ran twice or was skipped. The kubelets add an entry when a container
+starts and when it ends. With a path, each entry is also appended as a JSON line in one `write`, so a killed simulator
+loses nothing.
 """
 
 import os
@@ -26,8 +26,8 @@ class Event(StrEnum):
 class Entry(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One line of the ledger. `time` is Unix time in seconds.
 
-    `outcome` is empty at a start. At an end it is `succeeded`, `failed:<exit code>`, `killed:<cause>` (deleted,
-    deadline, evicted, gone) or `lost` (reboot).
+    `outcome` is empty when a container starts. When a container ends, it is `succeeded`, `failed:<exit code>`,
+    `killed:<cause>` (deleted, deadline, evicted, gone) or `lost` (reboot).
     """
 
     time: float

@@ -17,7 +17,7 @@ class Kind(StrEnum):
     """What happens to the container, or to its whole pod."""
 
     SUCCEED = "succeed"
-    """Exit code 0 after `seconds`. A container that is to reboot its node does that first."""
+    """The container exits 0 after `seconds`. The container of a reboot interrupt first reboots its node."""
     FAIL = "fail"
     """Exit code `exit_code`, reason Error, after `seconds`."""
     HANG = "hang"
@@ -31,13 +31,13 @@ class Kind(StrEnum):
     REBOOT = "reboot"
     """The node goes down after `seconds` and comes back with a new boot ID."""
     SLOW_SHUTDOWN = "slow_shutdown"
-    """A reboot's container exits 0, the kubelet keeps running for `shutdown_seconds`, and then the node reboots."""
+    """The container that requests a reboot exits 0. The node keeps running for `shutdown_seconds`, then reboots."""
     NEVER_BOOT = "never_boot"
-    """A reboot takes the node down and it stays down. With `shutdown_seconds` it goes down as in SLOW_SHUTDOWN."""
+    """The node shuts down for a reboot and never boots. `shutdown_seconds` delays the shutdown, as in SLOW_SHUTDOWN."""
     SKIP_REBOOT = "skip_reboot"
-    """A reboot's container exits 0 and the node does not reboot."""
+    """The container that requests a reboot exits 0, but the node does not reboot."""
     PULL_FAILURE = "pull_failure"
-    """The image cannot be pulled until `seconds` after the pod was acknowledged, or ever if `seconds` is unset."""
+    """The image pull fails for `seconds` after the kubelet accepts the pod, or forever if `seconds` is unset."""
     CONFIG_ERROR = "config_error"
     """Waits with CreateContainerConfigError, for as long as the rule matches."""
     REFUSE_ADMISSION = "refuse_admission"
@@ -49,17 +49,17 @@ class Kind(StrEnum):
 POD_KINDS = frozenset({Kind.REFUSE_ADMISSION, Kind.NEVER_ACK})
 FIRST_CONTAINER_KINDS = frozenset({Kind.PULL_FAILURE, Kind.CONFIG_ERROR})
 REBOOT_KINDS = frozenset({Kind.SLOW_SHUTDOWN, Kind.NEVER_BOOT, Kind.SKIP_REBOOT})
-"""How a host responds to a reboot request. They match only a container that is about to reboot its node."""
+"""The outcomes that say how a host responds to a reboot request. They apply only to a container that requests one."""
 SLOW_SHUTDOWN_SECONDS = 30.0
 MATCH_KEYS = ("cr", "package", "version", "stage", "node", "job", "pod", "container", "attempt")
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True):
-    """The start of one container, or the admission of a pod if `container` is empty.
+    """The event that rules are matched against: a container's start, or a pod's admission if `container` is empty.
 
-    `attempt` counts from 1; each pod of the Job and each restart in place is an attempt. `work` marks the container
-    that a rule without `container` applies to, and `first` the pod's first container. `reboots` marks a reboot
-    interrupt whose node has not rebooted yet.
+    `attempt` counts from 1, and increases with each new pod of the Job and each container restart. `work` is true for
+    the container that does the stage's work, which is the default target of a rule. `first` is true for the pod's first
+    container. `reboots` is true for a reboot interrupt whose node has not rebooted yet.
     """
 
     node: str
@@ -87,7 +87,10 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     stubborn: bool = False
     """The container ignores SIGTERM and is killed with 137 when the grace period ends."""
     shutdown_seconds: float | None = None
-    """How long the kubelet keeps running after a reboot's container has exited 0. None: the node goes down first."""
+    """How long the node keeps running after the container that requests a reboot has exited 0.
+
+    If None, the node goes down while that container is still running.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,8 +98,9 @@ class Rule:
     """An outcome and the steps that it applies to.
 
     A pattern is an exact string, or a regular expression (full match) if it begins with `~`. Without `container`, the
-    rule applies to the work container: `<package>-<stage>`, `interrupt`, or the first one of any other pod. As
-    exceptions, `succeed` applies to every container, and pull failures and config errors to the first one.
+    rule applies to the work container: `<package>-<stage>`, `interrupt`, or, in any other pod, the first container.
+    There are two exceptions: `succeed` applies to every container, and pull failures and config errors apply to the
+    pod's first container.
 
     `times` limits how often the rule applies. `probability` is drawn once per (seed, job, container, attempt), so the
     result does not depend on the order of events.
@@ -172,7 +176,7 @@ class RuleSet:
         return [rule for index, rule in enumerate(self.rules) if not self._applied.get(index)]
 
     def decide(self, step: Step) -> Outcome | None:
-        """Apply the first matching rule that is not used up and return its outcome, or None."""
+        """Apply the first matching rule that has not reached its `times` limit. Return its outcome, or None."""
         for index, rule in enumerate(self.rules):
             applied = self._applied.get(index, 0)
             if (rule.times is None or applied < rule.times) and rule.matches(step):
@@ -234,7 +238,7 @@ def _split(text: str) -> tuple[str, str]:
 
 
 def _split_options(text: str) -> list[str]:
-    """Split at commas. In a message, a comma is text unless `name=` follows it."""
+    """Split the options at commas. A comma inside a message is kept, unless the next option's `name=` follows it."""
     parts: list[str] = []
     for part in text.split(","):
         if parts and parts[-1].startswith("message=") and not re.match(r"\w+=", part):

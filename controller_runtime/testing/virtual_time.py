@@ -18,7 +18,7 @@ from typing import Any, Final, TypeVar
 EPOCH: Final = 1_800_000_000.0
 """Unix time at which each simulation begins."""
 SPIN_LIMIT: Final = 200_000
-"""This many loop iterations without time advancing count as a livelock."""
+"""The number of loop iterations without time advancing after which `LivelockError` is raised."""
 FEW_TIMERS: Final = 100
 """Cancelled timers are purged only if there are more timers than this."""
 T = TypeVar("T")
@@ -75,8 +75,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def _run_once(self) -> None:
         """Run each ready callback once, in order. If none is ready, first advance time to the next timer.
 
-        Time is set exactly to the timer's. If a rounding error made a timer fire early, code that waits for the
-        remaining time would loop forever.
+        The clock is set to exactly the time for which the timer was scheduled. If a rounding error made a timer fire
+        early, code that waits for the remaining time would loop forever.
         """
         if 2 * self._timer_cancelled_count > len(self._timers) > FEW_TIMERS:
             self._drop_cancelled()
@@ -162,7 +162,7 @@ class VirtualClock:
         return self._loop.time()
 
     def boottime(self) -> float:
-        """Loop time: machines are never suspended here."""
+        """Return the loop's time. It equals `monotonic`, because a simulated machine is never suspended."""
         return self._loop.time()
 
     def now(self) -> datetime:
@@ -176,7 +176,7 @@ class VirtualClock:
 
 @lru_cache(maxsize=8)
 def _moment(seconds: float) -> datetime:
-    """Convert a time, cached because thousands of events share each instant."""
+    """Convert a time to a datetime. The result is cached, because thousands of events happen at the same instant."""
     return datetime.fromtimestamp(seconds, UTC)
 
 

@@ -46,7 +46,7 @@ def bare_pod(name: str, *, namespace: str, node: str, labels: Mapping[str, str] 
 
 
 def owned_pods(kind: str, name: str, *, namespace: str, node: str, replicas: int = 1, **spec: Any) -> Body:
-    """A `Deployment` or `ReplicaSet` (`kind`) whose pods all go to one node; their label is `app: <name>`."""
+    """Return a Deployment or ReplicaSet (`kind`) whose pods all run on one node, with the label `app: <name>`."""
     labels = {"app": name}
     return {
         "apiVersion": "apps/v1",

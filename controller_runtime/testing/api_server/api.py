@@ -55,9 +55,9 @@ NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 class ApiServer:
     """A Kubernetes API server in this process.
 
-    `rng` determines UIDs, generated names and tokens, so a seed reproduces a run. `allows` decides access reviews from
-    their spec; no other request is authorized. `before` and `after` can inject a `Fault` into each request. Watches
-    call only `before`.
+    `rng` generates UIDs, names and tokens, so the same seed gives the same run. `allows` takes the spec of an access
+    review and decides the result. Other requests are not checked for authorization. The hooks `before` and `after` can
+    inject a `Fault` into each request. Watches call only `before`.
     """
 
     def __init__(
@@ -123,7 +123,7 @@ class ApiServer:
         return opened
 
     async def serve(self, request: ApiRequest) -> ApiResponse:
-        """Like `handle`, with webhooks and injected faults.
+        """Handle a request as `handle` does, but also call webhooks and apply injected faults.
 
         Raises:
             AnswerLostError: an injected fault dropped the response.
@@ -164,7 +164,7 @@ class ApiServer:
         ).response()
 
     async def serve_watch(self, request: ApiRequest) -> Watch | ApiResponse:
-        """Like `watch`, with the faults of the `before` hook. A rejection is returned as a response.
+        """Start a watch, first applying any fault that the `before` hook injects. Return a rejection as a response.
 
         Raises:
             AnswerLostError: an injected fault dropped the response.
@@ -201,7 +201,10 @@ class ApiServer:
         return loaded
 
     def expire_window(self, resource: Resource | None = None) -> None:
-        """Drop the history of one resource or of all. Watches and pages from an earlier version then get a 410."""
+        """Compact the change history of one resource, or of all resources.
+
+        A watch or a paged list that continues from a resourceVersion before this call then gets a 410.
+        """
         self._core.store.forget(None if resource is None else (resource.group, resource.plural))
 
     def cut_watches(self, *, cleanly: bool = False) -> None:
@@ -299,7 +302,7 @@ class ApiServer:
 
 
 async def _suffered(fault: Fault) -> ApiResponse | None:
-    """Apply a fault. Return its replacement response, or None to let the request continue.
+    """Apply an injected fault. Return the response to send instead, or None to let the request continue.
 
     Raises:
         AnswerLostError: the fault drops the response.

@@ -1,6 +1,7 @@
-"""`EmbeddedClient`: the transport's client without sockets, for an in-process operator in virtual time.
+"""`EmbeddedClient`: an API client that calls the embedded server directly, for an operator in virtual time.
 
-It replaces only the sending. Fencing, retries, deadlines and errors use the transport's code.
+Only the code that sends a request is replaced. Retries, deadlines, errors and the check that blocks writes after the
+loss of leadership are those of the real client.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The state that reads, writes, deletions and watches share, and the encoding of stored objects."""
+"""The server state that all request handlers share, and the JSON encoding of stored objects."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _LONGEST_GENERATED = 63
 
 
 class Reviewer(Protocol):
-    """Admission of one request by webhooks; see `webhooks.Reviews`."""
+    """The interface that passes one request through the admission webhooks. `webhooks.Reviews` implements it."""
 
     def mutated(self, route: Route, item: Object, old: Stored | None, *, dry: bool) -> Object:
         """Return the object after the mutating webhooks."""
@@ -48,7 +48,7 @@ class Core:
         """Decides a SubjectAccessReview from its spec."""
 
     def moment(self, user: User) -> Moment:
-        """Return the context of a write by this user at the current time."""
+        """Return the `Moment` of a write that this user makes now: its time, random generator and user."""
         return Moment(self.clock.now(), self.rng, user)
 
     def new_uid(self) -> str:
@@ -82,12 +82,12 @@ class Core:
 
 
 def served(kind: ResourceType, fields: Object) -> Object:
-    """Return a stored object in this API version."""
+    """Convert a stored object to the API version of `kind`."""
     return {"kind": kind.kind, "apiVersion": kind.resource.api_version, **kind.to_served(fields)}
 
 
 def encoded(kind: ResourceType, stored: Stored) -> bytes:
-    """Return a stored object in this API version, as JSON."""
+    """Convert a stored object to the API version of `kind`, and encode it as JSON."""
     if kind.resource.group == "events.k8s.io":
         return msgspec.json.encode(served(kind, stored.fields))
     return kind.json_head + memoryview(stored.json)[1:]

@@ -33,7 +33,7 @@ class CustomVersion:
 
     @cached_property
     def layout(self) -> TableLayout:
-        """The table layout. It has only name and age if the columns cannot be parsed."""
+        """The table layout for `kubectl get`. It has only name and age if the printer columns cannot be parsed."""
         try:
             return layout_of("", "", self.columns)
         except JsonPathError:
@@ -41,14 +41,14 @@ class CustomVersion:
 
     @cached_property
     def merge_schema(self) -> MergeSchema:
-        """How its lists and maps merge."""
+        """The rules by which the lists and maps of this version's objects are merged."""
         implied = {"apiVersion": {"type": "string"}, "kind": {"type": "string"}}
         properties = {**implied, **(self.openapi.get("properties") or {})}
         return MergeSchema.from_crd({**self.openapi, "properties": properties})
 
 
 class CustomStrategy(Strategy):
-    """The strategy of a custom resource, derived from its CRD."""
+    """The rules for writing a custom resource (its `Strategy`), derived from the CRD."""
 
     unknown_field = "field label not supported: {0}"
     status_keeps_metadata = True
@@ -62,7 +62,10 @@ class CustomStrategy(Strategy):
 
     @property
     def of_apply(self) -> Strategy:
-        """The same strategy, except that nulls left by an apply are kept for validation to reject."""
+        """Return a copy of this strategy for server-side apply.
+
+        The copy keeps nulls, so that validation rejects them.
+        """
         strategy = copy(self)
         strategy._keep_nulls = True
         return strategy
@@ -73,7 +76,7 @@ class CustomStrategy(Strategy):
         self._shape(item)
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prune and set defaults. The part that this subresource cannot write is kept."""
+        """Prune the object and set defaults. Restore from `old` the fields that this kind of write may not change."""
         if subresource == "status":
             self._shape(item)
         super().prepare_update(item, old, subresource)
@@ -83,7 +86,10 @@ class CustomStrategy(Strategy):
                 keep(item, old, "status")
 
     def spec_changed(self, item: Object, old: Object) -> bool:
-        """Whether the generation increases. Without a status subresource, the status counts too."""
+        """Whether the update increases `metadata.generation`.
+
+        Without a status subresource, a status change does too.
+        """
         if super().spec_changed(item, old):
             return True
         return not self.status and item.get("status") != old.get("status")
@@ -93,7 +99,7 @@ class CustomStrategy(Strategy):
         return self._problems(item)
 
     def validate_update(self, item: Object, old: Object, subresource: str) -> Sequence[FieldProblem]:
-        """Validate against the schema; only the status for a write to the status subresource."""
+        """Validate the object against the schema. For a write to the status subresource, validate only the status."""
         return self._problems(item, only="status" if subresource == "status" else "")
 
     def unknown_fields(self, item: Object) -> list[str]:

@@ -1,7 +1,7 @@
 """Implements deletion: preconditions, grace periods, finalizers, propagation, namespaces and collections.
 
-Dependents are left to the garbage collector, which is a client; this module only sets its finalizers. The contents of a
-namespace or a CRD are deleted within the same request.
+This module does not delete dependents. It only sets the finalizers that instruct the garbage collector, which runs as a
+separate client. The contents of a namespace or a CRD are deleted within the same request.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Deletions:
     def __init__(self, core: Core) -> None:
         self._core = core
         self.special: dict[tuple[str, str], Special] = {}
-        """By shelf, the handler that starts the deletion of a kind with special rules."""
+        """The handlers that start the deletion of kinds with special rules, by API group and plural."""
         self.observers: list[Removed] = []
         """Called with the kind, key and last version of each removed object."""
 
@@ -110,7 +110,7 @@ class Deletions:
         return last
 
     def ends_with(self, item: Object, before: Object) -> bool:
-        """Whether an update ends a deletion: the last finalizer is gone and no grace is left."""
+        """Whether this update completes a deletion: it removes the last finalizer, and the grace period is zero."""
         metadata = item["metadata"]
         return bool(
             metadata.get("deletionTimestamp")
@@ -122,9 +122,10 @@ class Deletions:
     # --- grace ------------------------------------------------------------------------------------------------------
 
     def _grace(self, kind: ResourceType, item: Object, metadata: Object, options: DeleteOptions) -> tuple[bool, bool]:
-        """Set the deletion time.
+        """Set the deletion timestamp and the grace period in `metadata`, if the kind supports graceful deletion.
 
-        Returns whether it is graceful, and whether an earlier deletion continues unchanged.
+        Return two flags: whether this request starts or shortens a graceful deletion, and whether a deletion that is
+        already in progress continues unchanged.
         """
         asked = options.grace_period_seconds
         if metadata.get("deletionTimestamp"):

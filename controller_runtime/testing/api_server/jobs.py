@@ -1,4 +1,4 @@
-"""The strategy of Jobs: the generated selector and labels, defaults, and the immutable template."""
+"""The rules for writing Jobs: the generated selector and labels, defaults, and the immutable template."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SCHEDULING = ("nodeSelector", "tolerations", "schedulingGates", "affinity")
 
 
 class JobStrategy(Strategy):
-    """Jobs. A deletion without a policy orphans their pods, as batch/v1 does for backward compatibility."""
+    """The rules for Jobs. As in batch/v1, deleting a Job without a propagation policy orphans its pods."""
 
     unknown_field = 'field label "{0}" not supported for Job'
 
@@ -68,7 +68,7 @@ class JobStrategy(Strategy):
             item["metadata"] = {**item["metadata"], "labels": labels}
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prepare as for plain objects, and set defaults in a rewritten template."""
+        """Prepare the update as for any other kind, and set defaults in the pod template if it changed."""
         super().prepare_update(item, old, subresource)
         if not subresource and item.get("spec") != old["spec"]:
             spec = {**item["spec"]}
@@ -80,7 +80,7 @@ class JobStrategy(Strategy):
             item["spec"] = spec
 
     def validate_create(self, item: Object) -> Sequence[FieldProblem]:
-        """Check the selector, the template's containers and counts, and that the restart policy lets the Job end."""
+        """Validate a new Job: its selector, containers and counts. The restart policy must allow the Job to finish."""
         template = item["spec"]["template"]
         problems = [*_selector_problems(item), *_label_problems(template)]
         problems += pod_spec_problems(template["spec"], "spec.template.spec")
@@ -115,7 +115,10 @@ class JobStrategy(Strategy):
         return problems
 
     def validate_update(self, item: Object, old: Object, subresource: str) -> Sequence[FieldProblem]:
-        """Reject changes to immutable fields. A suspended Job that never started may change its scheduling."""
+        """Reject changes to immutable fields.
+
+        The scheduling fields of the pod template may change while the Job is suspended and has never started.
+        """
         if subresource:
             return ()
         new_spec, old_spec = item["spec"], old["spec"]

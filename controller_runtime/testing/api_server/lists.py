@@ -1,4 +1,4 @@
-"""Serves lists of current or past state, in pages with tokens that expire."""
+"""Serves list requests at the current or a past resourceVersion, in pages whose continue tokens can expire."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def encode_list(route: Route, page: ListPage) -> bytes:
 
 
 def check_not_ahead(core: Core, text: str) -> int:
-    """Parse a requested resource version, which must not be in the future.
+    """Parse a requested resourceVersion, and reject it if it is newer than the server's current one.
 
     Raises:
         RefusalError: 400 if it is not a number, 504 if it is in the future.

@@ -1,6 +1,6 @@
 """Applies patches and tracks field ownership for writes.
 
-With `enabled=False` only applies record their fields, which saves time when thousands of simulations run.
+With `enabled=False`, ownership is recorded only for server-side apply. That saves time in large sets of simulations.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Ownership:
         """The object after a JSON, merge or strategic merge patch.
 
         Raises:
-            RefusalError: 422 for a patch that does not apply, a failed `test` among them; 400 for a malformed one.
+            RefusalError: 422 if the patch cannot be applied (such as a failed `test`), 400 if it is malformed.
         """
         try:
             if patch_type == "json":

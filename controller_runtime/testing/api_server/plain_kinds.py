@@ -1,4 +1,4 @@
-"""The strategies of simple kinds: nodes, namespaces, secrets, ConfigMaps, events, budgets and CRDs."""
+"""The rules for writing simple kinds: Nodes, Namespaces, Secrets, ConfigMaps, Events, PodDisruptionBudgets and CRDs."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _LABEL = "field label not supported: {0}"
 
 
 class _NodeStrategy(Strategy):
-    """Nodes: no generation, and a kubelet may register one with a status."""
+    """The rules for Nodes. They have no generation, and a create may include a status."""
 
     unknown_field = _LABEL
 
@@ -74,7 +74,7 @@ def _node_status(given: Object) -> Object:
 
 
 def _taint_problems(item: Object) -> list[FieldProblem]:
-    """Taints have a key and an effect, and are unique by both."""
+    """Validate taints. Each needs a key and an effect, and no two may have the same key and effect."""
     problems: list[FieldProblem] = []
     seen = set()
     for index, taint in enumerate(item.get("spec", {}).get("taints") or []):
@@ -94,7 +94,7 @@ def _taint_problems(item: Object) -> list[FieldProblem]:
 
 
 class _NamespaceStrategy(Strategy):
-    """Namespaces: phase and the `kubernetes` finalizer of the spec."""
+    """The rules for Namespaces, which set the phase and the `kubernetes` finalizer in the spec."""
 
     unknown_field = _LABEL
 
@@ -205,7 +205,7 @@ class _NewEventStrategy(_EventStrategy):
 
 
 class _BudgetStrategy(Strategy):
-    """Disruption budgets; the controller fills the status."""
+    """The rules for PodDisruptionBudgets. The disruption controller fills in their status."""
 
     def default(self, item: Object) -> None:
         super().default(item)

@@ -1,6 +1,6 @@
-"""The strategy of pods and pod templates: defaults, allowed updates and graceful deletion.
+"""The rules for writing pods and pod templates: defaults, allowed updates and graceful deletion.
 
-Only the defaults that schedulers and kubelets read are set, not those of every volume type.
+Only the defaults that schedulers and kubelets read are set. The defaults of some volume types are missing.
 """
 
 from __future__ import annotations
@@ -65,7 +65,10 @@ class PodStrategy(Strategy):
         item["status"] = {"phase": "Pending", "qosClass": quality_of_service(spec)}
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prepare an update. Only the status subresource can change the status, and it cannot change owners."""
+        """Prepare an update.
+
+        Only a write to `status` can change the status, and that write cannot change owner references.
+        """
         super().prepare_update(item, old, subresource)
         if subresource == "status":
             metadata = dict(item["metadata"])

@@ -1,8 +1,8 @@
 """Decodes the protobuf bodies that `kubectl` sends.
 
 Only kinds that are created from the command line are supported: namespaces, ConfigMaps, secrets, service accounts,
-Jobs, tokens, the reviews of `kubectl auth`, and the evictions of `kubectl drain`. Anything else is rejected, since a
-field that is missing from the tables would be lost.
+Jobs, tokens, the reviews of `kubectl auth`, and the evictions of `kubectl drain`. Anything else is rejected, because a
+field that this module does not know would be lost.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ _MESSAGES: Mapping[str, Mapping[int, tuple[str, str]]] = {
 
 
 class UnreadableError(Exception):
-    """The body is not protobuf, or has a kind or field that is not in the tables."""
+    """The body is not protobuf, or has a kind or field that this module does not know."""
 
 
 def decoded(body: bytes) -> Object:

@@ -15,7 +15,10 @@ MODIFIED = "the object has been modified; please apply your changes to the lates
 
 @dataclass(frozen=True, slots=True)
 class FieldProblem:
-    """A validation error of one field. `reason` is a code such as `FieldValueInvalid`; `text` follows the path."""
+    """A validation error of one field.
+
+    `reason` is a code such as `FieldValueInvalid`. `text` is the part of the message after the field's path.
+    """
 
     field: str
     reason: str
@@ -103,7 +106,7 @@ def _details(group: str, kind: str, name: str = "", **more: Any) -> dict[str, An
 
 
 def page_not_found() -> RefusalError:
-    """No such path: plain text, no `Status`."""
+    """Return the 404 for an unknown path. It is plain text, not a `Status`."""
     return RefusalError(404, "", "404 page not found", text="404 page not found\n")
 
 
@@ -114,7 +117,7 @@ def not_found(group: str, plural: str, name: str) -> RefusalError:
 
 
 def no_such_resource() -> RefusalError:
-    """No such subresource or resource in a group that is served."""
+    """Return the 404 for an unknown resource or subresource in a known API group."""
     return RefusalError(404, "NotFound", "the server could not find the requested resource", details={})
 
 
@@ -125,7 +128,7 @@ def already_exists(group: str, plural: str, name: str) -> RefusalError:
 
 
 def conflict(group: str, word: str, name: str, why: str) -> RefusalError:
-    """A precondition failed. `word` is the plural, or the kind where Kubernetes uses the kind."""
+    """Return the 409 for a failed precondition. `word` names the resource in the message: its plural or its kind."""
     message = f'Operation cannot be fulfilled on {qualified(group, word)} "{name}": {why}'
     return RefusalError(409, "Conflict", message, details=_details(group, word, name))
 
@@ -140,7 +143,7 @@ def invalid(group: str, kind: str, name: str, problems: Sequence[FieldProblem]) 
 
 
 def unprocessable(message: str) -> RefusalError:
-    """A patch that cannot be applied: a failed `test`, a missing path."""
+    """Return the 422 for a patch that cannot be applied, for example because of a failed `test` or a missing path."""
     return RefusalError(422, "Invalid", message, details={})
 
 
@@ -178,7 +181,10 @@ def unsupported_media_type(accepted: Sequence[str]) -> RefusalError:
 
 
 def expired(message: str, *, continue_: str = "") -> RefusalError:
-    """The requested version is too old. `continue_` is a token for an inconsistent rest of the list."""
+    """Return the 410 for a resourceVersion that is too old.
+
+    `continue_` is a token with which the client can list the remaining objects at the latest version instead.
+    """
     return RefusalError(410, "Expired", message, metadata={"continue": continue_} if continue_ else None)
 
 

@@ -1,6 +1,7 @@
 """The served resources: a table of built-in ones, plus those that CRDs add at run time.
 
-Two versions of a resource share one `shelf` of the store, and differ only in how objects are converted.
+All API versions of a resource share the same stored objects (one `Shelf`). The versions differ only in how they convert
+those objects.
 """
 
 from __future__ import annotations
@@ -51,19 +52,19 @@ class ResourceType:
     subresources: tuple[str, ...] = ()
     storage: tuple[str, str] = ("", "")
     to_stored: Conversion = _same
-    """Converts this version's fields to the stored ones. Neither has `apiVersion` or `kind`."""
+    """Converts an object from this API version to the stored form. Both forms omit `apiVersion` and `kind`."""
     to_served: Conversion = _same
     custom: CustomVersion | None = field(default=None, compare=False)
     """The schema and columns of a custom resource."""
 
     @cached_property
     def json_head(self) -> bytes:
-        """The JSON prefix that precedes an object's stored fields."""
+        """The start of an object's JSON, with `kind` and `apiVersion`. The stored fields are appended to it."""
         return f'{{"kind":"{self.kind}","apiVersion":"{self.resource.api_version}",'.encode()
 
     @cached_property
     def shelf(self) -> tuple[str, str]:
-        """Where the store keeps the objects."""
+        """The key of the `Shelf` that stores this resource's objects."""
         return self.storage if self.storage[1] else (self.resource.group, self.resource.plural)
 
     @property
@@ -96,7 +97,7 @@ class Registry:
     def __init__(self) -> None:
         self._types: dict[TypeKey, ResourceType] = {}
         self.revision = 0
-        """Increases with each change, to invalidate what is derived from the registry."""
+        """A counter that increases with each change of the registry, so that caches can detect that they are stale."""
         for kind in builtin_types():
             self.add(kind)
 
@@ -121,7 +122,7 @@ class Registry:
         return self._types.get((group, version, plural))
 
     def of_shelf(self, shelf: tuple[str, str]) -> ResourceType | None:
-        """Return any served version of the resource on this shelf."""
+        """Return the resource whose objects are stored under this `Shelf` key, in any served version."""
         return next((kind for kind in self._types.values() if kind.shelf == shelf), None)
 
     def has_group_version(self, group: str, version: str) -> bool:

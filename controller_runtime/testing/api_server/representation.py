@@ -62,7 +62,7 @@ def event_form(kind: ResourceType, accept: str, now: Callable[[], datetime]) -> 
 
 
 def _form(accept: str) -> str:
-    """Return the first supported form in the `Accept` header. Empty means the full object."""
+    """Return the first supported representation in the `Accept` header, or "" for the full object."""
     if ";as=" not in accept:
         return ""
     for choice in accept.split(","):

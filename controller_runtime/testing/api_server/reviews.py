@@ -68,7 +68,10 @@ def _authenticated(tokens: Tokens, spec: Object) -> Object:
 
 
 def _rules(core: Core, user: User, namespace: str) -> Object:
-    """Report all permissions or none, because `allows` cannot list rules."""
+    """Return the status of a SelfSubjectRulesReview.
+
+    It reports either all permissions or none, because `allows` can decide a request but cannot list rules.
+    """
     anything = {"verb": "*", "group": "*", "resource": "*", "namespace": namespace}
     asked = {"user": user.name, "groups": list(user.groups), "resourceAttributes": anything}
     return _EVERYTHING if core.allows(asked) else _NOTHING

@@ -12,7 +12,7 @@ from controller_runtime.testing.api_server.strategy import Strategy
 
 
 class Selection:
-    """A parsed selection. It may be limited to one name, as in a watch of one object."""
+    """The objects that a list or watch asks for, by namespace, labels and fields. It may be limited to one name."""
 
     def __init__(
         self,
@@ -31,7 +31,7 @@ class Selection:
 
     @property
     def filters(self) -> bool:
-        """Whether an update can move an object out of the selection."""
+        """Whether an update can make an object stop matching the selectors."""
         return self._labels is not None or self._fields is not None
 
     def covers(self, key: str) -> bool:

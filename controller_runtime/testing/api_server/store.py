@@ -1,9 +1,10 @@
-"""Stores all objects under one version counter, with the recent events of each resource.
+"""Stores all objects and the recent changes of each resource, with one resourceVersion counter for all.
 
 A stored dict is never modified, so readers and watches share it and its JSON is encoded once. Objects that were not
 used recently are kept as JSON only, since a dict takes four times the memory.
 
-Events are kept for the length of the window. They serve watches, and lists at past versions, which undo later events.
+Each resource keeps its last `window` changes as events. Watches read these events. A list at a past version is computed
+by undoing the events after that version.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 
 UNPACKED = 4_000
-"""How many of the latest versions are kept as dicts. More would cost memory and save no time."""
+"""How many recent object versions are kept as dicts, not just as JSON. More would cost memory and save no time."""
 LARGE = 32 * 1024
-"""A past version whose JSON has at least this many bytes keeps only its dict."""
+"""The JSON size, in bytes, from which a replaced object version drops its JSON and keeps only its dict."""
 
 
 class Stored:
@@ -33,13 +34,13 @@ class Stored:
     __slots__ = ("_fields", "_json", "_unpacked", "reads_more", "version")
 
     def __init__(self, fields: Object, version: int, unpacked: deque[Stored] | None = None) -> None:
-        """`unpacked` is the store's queue of the versions that have a dict, oldest first."""
+        """Wrap one version of an object. `unpacked` is the store's queue of versions held as dicts, oldest first."""
         self._fields: Object | None = fields
         self._json: bytes | None = None
         self._unpacked = unpacked
         self.version = version
         self.reads_more = False
-        """A real server adds defaults to it on each read, and stores them with the next write, even a no-op."""
+        """Whether a real server would add defaults to this object on read. If so, even a no-op update is stored."""
         self._note()
 
     @property
@@ -60,7 +61,7 @@ class Stored:
         return self._json
 
     def release(self) -> None:
-        """Drop the JSON of a large past version. It is encoded again if a lagging watch or an old list needs it."""
+        """Free the cached JSON of a large version that has been replaced. It is encoded again on demand."""
         if self._fields is not None and len(self._json or b"") >= LARGE:
             self._json = None
 
@@ -87,7 +88,10 @@ class Stored:
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One change. `stored` is the new object, or for a deletion its last state with the deletion's version."""
+    """One change of an object. `stored` is the new object.
+
+    For a deletion, `stored` is the object's last state, with the resourceVersion of the deletion.
+    """
 
     version: int
     type: EventType
@@ -97,14 +101,14 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class Window(NamedTuple):
-    """The events from a position on, and the position after them."""
+    """A run of consecutive events, and the position from which to read the next ones."""
 
     events: list[Event]
     position: int
 
 
 class Shelf:
-    """The objects of one resource by key (`name` or `namespace/name`), and their events."""
+    """The storage of one resource: its objects by key (`name` or `namespace/name`), and their recent changes."""
 
     def __init__(self, window: int) -> None:
         self.objects: dict[str, Stored] = {}
@@ -204,11 +208,11 @@ class Shelf:
 
 
 ShelfKey = tuple[str, str]
-"""Group and plural under which a resource is stored."""
+"""The API group and plural that identify a resource's `Shelf`."""
 
 
 class Store:
-    """Every resource's shelf, and the one version counter."""
+    """The storage of the server: one `Shelf` per resource, and the resourceVersion counter that they share."""
 
     def __init__(self, *, window: int = 10_000) -> None:
         self.version = 1
@@ -218,7 +222,7 @@ class Store:
         self._unpacked: deque[Stored] = deque()
 
     def shelf(self, key: ShelfKey) -> Shelf:
-        """The shelf of a resource, empty at first."""
+        """Return the `Shelf` of a resource, creating an empty one on first use."""
         shelf = self._shelves.get(key)
         if shelf is None:
             shelf = self._shelves[key] = Shelf(self._window)
@@ -230,7 +234,10 @@ class Store:
         yield from list(self._shelves.items())
 
     def put(self, shelf_key: ShelfKey, key: str, fields: Object) -> Stored:
-        """Store a new version of an object and set its `metadata.resourceVersion`. The store takes over `fields`."""
+        """Store a new version of an object and set its `metadata.resourceVersion`.
+
+        Do not modify `fields` afterwards.
+        """
         shelf = self.shelf(shelf_key)
         previous = shelf.objects.get(key)
         stored = self._versioned(fields)

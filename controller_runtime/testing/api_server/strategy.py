@@ -39,7 +39,7 @@ def stamp(moment: datetime) -> str:
 
 
 def text(*path: str) -> FieldReader:
-    """Reads a string at a path; empty where there is none."""
+    """Return a function that reads the value at this path as a string. A missing value reads as ""."""
 
     def read(item: Object) -> str:
         found: object = item
@@ -55,13 +55,16 @@ def text(*path: str) -> FieldReader:
 
 
 def flag(*path: str) -> FieldReader:
-    """Reads a boolean at a path; `false` where there is none."""
+    """Return a function that reads the boolean at this path as a string. A missing value reads as "false"."""
     read = text(*path)
     return lambda item: read(item) or "false"
 
 
 class Strategy:
-    """The strategy of plain objects: no defaults, only metadata validation, and an optional status subresource."""
+    """The rules for writing one kind of object. This base class sets no defaults and validates only metadata.
+
+    It can optionally have a status subresource.
+    """
 
     unknown_field = '"{0}" is not a known field selector: only "metadata.name", "metadata.namespace"'
     """The error message for a field that is not selectable."""
@@ -93,7 +96,7 @@ class Strategy:
         self.creates_on_update = creates_on_update
         """An update of a missing object creates it."""
         self.orphans_by_default = orphans_by_default
-        """Without a policy a deletion orphans the dependents."""
+        """Whether a deletion without a propagation policy orphans the dependents."""
         self.answers_deleted = answers_deleted
         """A deletion responds with the object instead of a `Status`."""
 

@@ -1,7 +1,8 @@
-"""Serves watches: events after a version, or the current state first, with bookmarks and a timeout.
+"""Serves watches, with bookmarks and a timeout.
 
-A watch only keeps a position in the shelf's events, so a slow or frozen one costs nothing. One that falls out of the
-window is ended, as on the real server.
+A watch sends the events after a given resourceVersion, or starts by sending the current objects. It has no buffer, only
+a position in the resource's event history, so a slow or frozen watch costs nothing. As on the real server, a watch ends
+if the events that it has not sent yet are compacted.
 """
 
 from __future__ import annotations
@@ -27,15 +28,15 @@ from controller_runtime.testing.api_server.values import AnswerLostError, ApiReq
 
 BOOKMARK_SECONDS = 60.0
 TIMER_SLACK = 0.001
-"""asyncio may fire a timer early by the clock's resolution. Without this slack, virtual time would stall."""
+"""Tolerance for timers, which asyncio may fire early by the clock's resolution. Without it, virtual time stalls."""
 DEFAULT_TIMEOUT = 1800.0
 LONGEST_CHUNK = 500
-"""The most events in one chunk, so that a large state does not starve other tasks."""
+"""The maximum number of events in one chunk, so that sending many objects does not starve other tasks."""
 Show = Callable[[Stored], bytes]
 
 
 class Watch:
-    """An open watch for a single task. It ends after its timeout."""
+    """An open watch, which ends after its timeout. Only one task may read from it."""
 
     def __init__(
         self,
@@ -59,7 +60,7 @@ class Watch:
         self._ends: float | None = None
         self._next_bookmark = 0.0
         self._alarm: asyncio.TimerHandle | None = None
-        """One timer shared by many waits, since most of them end with an event."""
+        """The wake-up timer. It is reused across waits, because an event ends most waits before the timer fires."""
         self._over = False
         self._lost = False
         self._frozen = False
@@ -108,7 +109,7 @@ class Watch:
         self._shelf.wake()
 
     def freeze(self, *, frozen: bool = True) -> None:
-        """Stop sending anything, even the end of the stream; or resume."""
+        """Freeze or unfreeze the watch. A frozen watch sends nothing, not even the end of the stream."""
         self._frozen = frozen
         self._shelf.wake()
 
@@ -152,7 +153,7 @@ class Watch:
         return position
 
     def _refuse(self, refusal: RefusalError) -> int:
-        """Report an error as an event, as the real server does once the options have been accepted."""
+        """End the watch with an ERROR event, as the real server does for errors after the watch has started."""
         self._pending.append(_line("ERROR", msgspec.json.encode(refusal.status())))
         self._over = True
         return self._shelf.end
@@ -177,7 +178,7 @@ class Watch:
         self._position = window.position
 
     def _told(self, event: Event) -> bytes | None:
-        """Encode a change for this watch. Leaving the selection is a deletion, and entering it an addition."""
+        """Encode a change as a watch event. An object that stops matching is DELETED, and one that starts is ADDED."""
         selection = self._selection
         if not selection.covers(event.key):
             return None

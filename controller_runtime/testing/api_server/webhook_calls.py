@@ -94,7 +94,7 @@ def _response(call: Call, body: bytes) -> Object:
 
 
 def _address(call: Call) -> tuple[str, str, str]:
-    """Return the URL for messages, the URL to call (empty if none), and the name in the certificate."""
+    """Return the webhook's URL for messages, the URL to call ("" if unreachable), and the TLS server name."""
     config = call.webhook["clientConfig"]
     if config.get("url"):
         return config["url"], config["url"], urlsplit(config["url"]).hostname or ""

@@ -1,8 +1,9 @@
 """Admission webhooks: selects those that match a write, builds their reviews, and applies their responses.
 
-A write is handled synchronously. If it needs a response that is not there yet, `Reviews` aborts it, and `serve` calls
-the webhook (`webhook_calls`) and handles the request again. A response is valid only for the exact object that was
-reviewed, so the webhook is called again after an intervening write.
+A write is handled synchronously. If the write needs the response of a webhook that has not been called yet, `Reviews`
+aborts the write. Then `serve` calls the webhook (`webhook_calls`) and handles the request again. A response is valid
+only for the exact object that was reviewed, so the webhook is called again if another write changes the object in the
+meantime.
 
 Not supported: subresources other than `status`, `matchPolicy: Equivalent` across groups, reinvocation, and CEL. A
 configuration with a match condition that `condition_of` does not know is rejected.
@@ -108,7 +109,7 @@ class ReviewNeededError(Exception):
 
 @dataclass(slots=True)
 class Reviews:
-    """The responses for one request so far, by `Call.key`. None stands for an ignored failure."""
+    """The webhook responses collected for one request, by `Call.key`. None marks a failed call that is ignored."""
 
     core: Core
     request: ApiRequest
@@ -247,7 +248,7 @@ _OF_A_MOMENT: Final = ("uid", "creationTimestamp", "managedFields", "deletionTim
 
 
 def _key(name: str, route: Route, operation: str, item: Object | None, old: Stored | None) -> str:
-    """Return a digest of the webhook and the object, without the fields that differ between attempts."""
+    """Return a hash that identifies one webhook call. It omits fields that change when the request is handled again."""
     known: Any = None
     if item is not None:
         left_out = _OF_A_MOMENT if old is None else ("managedFields",)

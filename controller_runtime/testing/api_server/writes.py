@@ -60,7 +60,10 @@ class Writes:
         self._deletions = deletions
         self._ownership = Ownership(enabled=core.managed_fields)
         self.observers: dict[tuple[str, str], Observer] = {}
-        """By shelf, the observer of writes, such as the one that serves a CRD's resources."""
+        """The callbacks to run after a write, by API group and plural.
+
+        For example, a write of a CRD registers its kind.
+        """
 
     # --- create -----------------------------------------------------------------------------------------------------
 

@@ -1,10 +1,10 @@
 """Builds the control plane's programs from Go modules, once, into a cache outside the repository.
 
-The ``go.mod`` and ``go.sum`` files beside this module pin every version and hash. No scheduler is built, and a kubelet
-only for tests on real nodes.
+The ``go.mod`` and ``go.sum`` files beside this module pin every version and hash. The scheduler is not built. The
+kubelet is built only for tests on real nodes.
 
-A lock makes concurrent processes build only once. The folder gets its final name last, so an interrupted build is never
-mistaken for a complete one.
+A lock makes concurrent processes build only once. The output folder is renamed to its final name only after the build,
+so an interrupted build is never mistaken for a complete one.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ def cache_folder() -> Path:
 
 
 def built_programs() -> Programs | None:
-    """The programs if an earlier build left them in the cache; never builds."""
+    """Return the programs if they are in the cache, or None. This never starts a build."""
     folder = cache_folder()
     return Programs(folder) if folder.is_dir() else None
 
@@ -104,8 +104,9 @@ def build_programs(*, progress: IO[str] | None = None) -> Programs:
     """Return the programs, building them if they are not cached.
 
     A build takes about five minutes on two cores with cold Go caches, and seconds with warm ones. ``progress``
-    (default: standard error) gets a line that is updated on a terminal and repeated every 30 seconds elsewhere. Raises
-    ``GoMissingError`` if a build needs Go and it is missing, and ``BuildError`` if the build fails.
+    (default: standard error) receives a progress line. On a terminal the line is updated in place. Otherwise it is
+    printed every 30 seconds. Raises ``GoMissingError`` if a build needs Go and it is missing, and ``BuildError`` if the
+    build fails.
     """
     found = built_programs()
     if found is not None:

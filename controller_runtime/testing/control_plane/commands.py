@@ -66,7 +66,10 @@ def etcd_command(programs: Programs, folder: Path, *, clients: str, peers: str) 
 def api_server_command(
     programs: Programs, folder: Path, *, port: int, etcd: str, audit_log: Path | None, flags: Sequence[str]
 ) -> list[str]:
-    """Return the command for kube-apiserver with TLS, tokens and RBAC. It shares its port with the reserving socket."""
+    """Return the command for kube-apiserver with TLS, tokens and RBAC.
+
+    The server binds its port with SO_REUSEPORT, because the launcher keeps a socket bound to reserve that port.
+    """
     audit = [
         f"--audit-policy-file={folder / 'audit-policy.json'}",
         f"--audit-log-path={audit_log}",
@@ -100,7 +103,8 @@ def controller_manager_command(
     """Return the command for kube-controller-manager with the controllers that tests need.
 
     These include Jobs, garbage collection, disruption and node taints. Nodes stay Ready without heartbeats for longer
-    than any test. ``known`` are the controllers of this version; disabling an unknown one would fail the start.
+    than any test. ``known`` lists the controllers that this version has, because the program fails to start if asked to
+    disable any other.
     """
     return [
         str(programs.kube_controller_manager),

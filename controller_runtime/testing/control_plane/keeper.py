@@ -1,4 +1,4 @@
-"""The keeper: a process that starts a control plane's servers and kills them when the launcher is gone.
+"""A supervisor process (the keeper) that starts a control plane's servers and kills them when its parent exits.
 
 It runs as a script with only the standard library, and ``Keeper`` controls it through a pipe. No server outlives a test
 run:
@@ -38,7 +38,7 @@ class KeeperError(RuntimeError):
 
 
 class Keeper:
-    """The launcher's handle of a keeper process. Safe to use from several threads."""
+    """Starts and controls a keeper, the process that supervises the servers. Safe to use from several threads."""
 
     def __init__(self, folder: Path, *, remove_folder: bool) -> None:
         self._lock = threading.Lock()

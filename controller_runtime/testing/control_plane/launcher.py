@@ -94,7 +94,7 @@ class ControlPlane(Cluster):
     # --- life
 
     def start(self) -> Self:
-        """Start the servers and wait until the API server is ready and service accounts are created.
+        """Start the servers. Wait until the API server is ready and the service account controller is working.
 
         Raises ``ControlPlaneError`` if a wait exceeds two minutes.
         """

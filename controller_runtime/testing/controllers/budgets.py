@@ -19,7 +19,7 @@ from controller_runtime.testing.controllers.views import (
 )
 
 DELETION_SECONDS = 120.0
-"""An evicted pod that is not marked for deletion within this time counts as undisrupted again."""
+"""How long an evicted pod counts as disrupted while it has no deletion timestamp, in seconds."""
 
 
 _ENOUGH = ("True", "SufficientPods", "")
@@ -35,7 +35,10 @@ class Numbers:
 
 
 def needs_scale(budget: Budget) -> bool:
-    """Whether the controllers' total replicas are needed: for `maxUnavailable`, or a percentage in `minAvailable`."""
+    """Whether computing the status needs the total replicas of the pods' controllers.
+
+    That is the case if the budget has `maxUnavailable`, or a percentage in `minAvailable`.
+    """
     return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
 
 
@@ -66,7 +69,7 @@ def numbers(budget: Budget, pods: Sequence[Pod], scale: int, now: datetime) -> N
 
 
 def failed(budget: Budget, why: str, now: datetime) -> BudgetStatus:
-    """Return the status for a failed computation, which allows no eviction."""
+    """Return the status to write when the budget cannot be computed. That status allows no evictions."""
     conditions = _conditions(budget, ("False", "SyncFailed", why), now)
     return msgspec.structs.replace(budget.status, disruptions_allowed=0, conditions=conditions)
 

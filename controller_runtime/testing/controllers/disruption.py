@@ -1,6 +1,6 @@
 """The disruption controller: updates PodDisruptionBudget statuses and resets stale `DisruptionTarget` conditions.
 
-A pod's controller and its replicas are read live, because few budgets need them.
+The replica count of a pod's owner is read from the API server rather than from a cache, because few budgets need it.
 """
 
 import asyncio
@@ -166,9 +166,9 @@ class DisruptionController:
 
 
 def _stale_after(pod: Pod, seconds: float, now: datetime) -> float | None:
-    """Return the seconds until a `DisruptionTarget` without a deletion is reset, or None.
+    """Return the seconds until the pod's `DisruptionTarget` condition is stale and must be reset, or None for never.
 
-    A kubelet's is never reset.
+    The condition is never reset if a kubelet set it, or if the pod has finished or is being deleted.
     """
     condition = find(pod.status.conditions, "DisruptionTarget")
     if condition is None or condition.status != "True" or not pod.active:

@@ -26,7 +26,10 @@ def tolerates(toleration: Toleration, taint: Taint) -> bool:
 
 
 def borne_for(tolerations: Sequence[Toleration], taints: Sequence[Taint]) -> float | None:
-    """Return the seconds for which a pod tolerates the taints, or None for no limit. The first match counts."""
+    """Return how many seconds these tolerations let a pod stay on a node with these taints, or None for no limit.
+
+    For each NoExecute taint, the first matching toleration applies.
+    """
     shortest: float | None = None
     for taint in taints:
         if taint.effect != NO_EXECUTE:
@@ -41,7 +44,10 @@ def borne_for(tolerations: Sequence[Toleration], taints: Sequence[Taint]) -> flo
 
 
 class TaintEviction:
-    """Evicts each pod once, counting from when the taint first applied. Call `run` after the informers have synced."""
+    """Deletes pods whose toleration of a NoExecute taint is missing or has expired.
+
+    The toleration time counts from when the taint first affected the pod. Call `run` after the informers have synced.
+    """
 
     def __init__(
         self, requests: Requests, informers: SharedInformers, *, settings: ControllerSettings, clock: Clock

@@ -17,7 +17,11 @@ from controller_runtime.testing.controllers.views import (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Meaning:
-    """Whether the pod `counts` towards the backoff limit, and the message if it fails the Job immediately."""
+    """The result of a pod failure policy for one failed pod.
+
+    `counts` says whether the failure counts towards the backoff limit. `fails_job` is the failure message if the Job
+    must fail immediately, and otherwise None.
+    """
 
     counts: bool = True
     fails_job: str | None = None

@@ -1,7 +1,7 @@
 """The garbage collector: background, foreground and orphaning deletion by owner references.
 
-`ownership` makes the decisions. An owner that is not in the informers is looked up live. Each deletion has UID and
-resourceVersion preconditions, so a lagging informer cannot delete an object that has changed.
+`ownership` makes the decisions. An owner that is not in the informers is read from the API server. Each deletion has
+UID and resourceVersion preconditions, so a lagging informer cannot delete an object that has changed.
 """
 
 from collections.abc import Callable
@@ -24,7 +24,7 @@ _REMEMBERED_ABSENT = 1000
 class GarbageCollector:
     """Deletes objects whose owners are gone. Call `run` after the informers have synced.
 
-    Objects of unwatched resources are never collected, and are assumed to exist when they are owners.
+    If a resource is not watched, its objects are never collected, and an owner of that kind is assumed to exist.
     """
 
     def __init__(self, requests: Requests, informers: SharedInformers, *, settings: ControllerSettings) -> None:

@@ -16,7 +16,10 @@ _BEGINNING = datetime.fromtimestamp(0, UTC)
 
 
 class Failures(msgspec.Struct, frozen=True, kw_only=True):
-    """The number of failed pods since the last success, including ignored ones, and the time of the last failure."""
+    """A Job's number of failed pods since its last successful pod, and the time of the last failure.
+
+    Failures that the pod failure policy ignores are included.
+    """
 
     count: int = 0
     last: datetime | None = None
@@ -42,7 +45,10 @@ class Failures(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def finish_time(pod: Pod) -> datetime:
-    """Return when a pod ended: its last container's end, else its loss of readiness, deletion or creation."""
+    """Return when a pod ended, which is when its last container ended.
+
+    If that time is unknown, use the first available of: when the pod became unready, was deleted, or was created.
+    """
     statuses = pod.status.container_statuses
     ends = [moment(each.state.terminated.finished_at) for each in statuses if each.state.terminated is not None]
     known = [end for end in ends if end is not None]

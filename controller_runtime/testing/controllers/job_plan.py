@@ -1,8 +1,9 @@
 """The Job controller's decisions, as pure functions. `jobs` applies them. Indexed Jobs are not supported.
 
-A sync has these steps: `survey` the pods, check for a `verdict`, create or delete pods by `staffing`, `count` the ended
-pods, then `settle` and `conclude`. The count is stored before finalizers are removed, so each pod is counted exactly
-once.
+A sync classifies the pods (`survey`), checks whether the Job must end (`verdict`), and decides which pods to create or
+delete (`staffing`). It then records the ended pods (`count`), adds them to the counters (`settle`), and finishes the
+Job (`conclude`). Ended pods are recorded in the status before their finalizers are removed, so each pod is counted
+exactly once.
 """
 
 from collections.abc import Collection, Sequence
@@ -37,7 +38,10 @@ class Survey(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Staffing(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods to delete without counting them, the number to create, or the seconds to wait."""
+    """What to do about a Job's pods: which to delete, how many to create, or how many seconds to wait.
+
+    The deleted pods do not count as failures.
+    """
 
     delete: tuple[Pod, ...] = ()
     create: int = 0
@@ -45,7 +49,10 @@ class Staffing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Counted(msgspec.Struct, frozen=True, kw_only=True):
-    """The status to write, the pods to release after that, and the terminal condition to add last."""
+    """The result of `count`, in the order in which it is applied.
+
+    Write `status`, remove the tracking finalizer from the pods in `release`, then add the terminal condition `end`.
+    """
 
     status: JobStatus
     release: tuple[Pod, ...]
@@ -73,14 +80,20 @@ def survey(job: Job, pods: Sequence[Pod]) -> Survey:
 
 
 def has_failed(job: Job, pod: Pod) -> bool:
-    """Whether the Job counts the pod as failed. Without `podReplacementPolicy: Failed`, a deleted pod counts (B128)."""
+    """Whether the Job counts the pod as failed.
+
+    A pod that is being deleted also counts as failed, unless the Job has `podReplacementPolicy: Failed` (B128).
+    """
     if pod.status.phase == "Failed" or job.replaces_only_failed:
         return pod.status.phase == "Failed"
     return pod.metadata.deletion_timestamp is not None and pod.status.phase != "Succeeded"
 
 
 def verdict(job: Job, pods: Sequence[Pod], seen: Survey, now: datetime) -> Condition | None:
-    """Return the ending condition: `SuccessCriteriaMet`, `FailureTarget`, or `Failed` after a stored target."""
+    """Return the condition with which the Job is ending, or None if it continues.
+
+    That is `SuccessCriteriaMet` or `FailureTarget`. If the status already has `FailureTarget`, it is `Failed`.
+    """
     met = _true(job, "SuccessCriteriaMet")
     if met is not None:
         return met
@@ -108,7 +121,7 @@ def seconds_to_deadline(job: Job, now: datetime) -> float | None:
 
 
 def staffing(job: Job, seen: Survey, wait: float) -> Staffing:
-    """Decide which pods to delete or create, never both. `wait` is the remaining backoff."""
+    """Decide whether to delete pods or to create pods, never both. `wait` is the remaining backoff in seconds."""
     active = len(seen.active)
     if job.spec.suspend:
         return Staffing(delete=seen.active)
@@ -152,9 +165,10 @@ def with_suspension(status: JobStatus, *, suspended: bool, now: datetime) -> Job
 
 
 def count(job: Job, pods: Sequence[Pod], status: JobStatus, end: Condition | None, now: datetime) -> Counted:
-    """Record the UIDs of ended pods, and the interim condition of a Job that is about to end.
+    """Record the UIDs of ended pods in the status. If the Job is about to end, also add its interim condition.
 
-    A failing Job counts its unfinished pods as failed. A deleted or suspended Job releases them uncounted.
+    The interim condition is `FailureTarget` or `SuccessCriteriaMet`. A failing Job counts its unfinished pods as
+    failed. A deleted or suspended Job does not count its unfinished pods, and only removes their finalizers.
     """
     tracked = [pod for pod in pods if pod.tracked]
     status = settle(status, {pod.metadata.uid for pod in tracked})
@@ -181,14 +195,17 @@ def count(job: Job, pods: Sequence[Pod], status: JobStatus, end: Condition | Non
 
 
 def only_runs(job: Job, counted: Counted) -> bool:
-    """Whether only the start time and the number of active pods changed, and the Job has no deadline."""
+    """Whether the new status only reports that the Job is running, so that writing it can be skipped.
+
+    That is the case if only the start time and the number of active pods changed, and the Job has no deadline.
+    """
     old, new = job.status, counted.status
     news = old.succeeded != new.succeeded or old.failed != new.failed or old.conditions != new.conditions
     return not (news or counted.release or old.terminating or new.terminating or job.spec.active_deadline_seconds)
 
 
 def settle(status: JobStatus, held: Collection[str]) -> JobStatus:
-    """Move the UIDs of pods that no longer have the finalizer into the counters."""
+    """Add the uncounted pods that no longer have the tracking finalizer to the `succeeded` and `failed` counters."""
     uncounted = status.uncounted_terminated_pods or Uncounted()
     good = tuple(uid for uid in uncounted.succeeded if uid in held)
     bad = tuple(uid for uid in uncounted.failed if uid in held)

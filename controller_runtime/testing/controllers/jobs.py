@@ -94,7 +94,7 @@ class JobController:
                 self._orphans.queue.add(pod.metadata.key)
 
     def _is_to_be_released(self, pod: Pod) -> bool:
-        """Whether the pod's finalizer must be removed if no Job will count it."""
+        """Whether the pod has a tracking finalizer that must be removed in case no Job counts the pod."""
         return pod.tracked and (pod.metadata.deletion_timestamp is not None or not self._settings.job_tells_ends_only)
 
     # --- one Job
@@ -135,7 +135,8 @@ class JobController:
     async def create(self, job: Job) -> None:
         """Create the Job's next pod.
 
-        If the name belongs to an unseen pod of this Job, an earlier response was lost. Any other taken name is skipped.
+        If a pod of this Job already has the name, a previous create succeeded but its response was lost, so use that
+        pod. If any other pod has the name, try the next name.
         """
         uid, namespace = job.metadata.uid, job.metadata.namespace
         for _ in range(_NAMES_TRIED):
@@ -244,7 +245,10 @@ class _Look:
         return status
 
     async def _track(self, pods: tuple[Pod, ...], status: JobStatus, end: Condition | None, failures: Failures) -> None:
-        """Store the uncounted pods, remove their finalizers, then count them. The next sync resumes after any step."""
+        """Record the ended pods in the status, remove their finalizers, then add them to the counters.
+
+        If any step fails, the next sync continues from there.
+        """
         counted = job_plan.count(self._job, pods, status, end, self._now)
         if self._c._settings.job_tells_ends_only:
             if counted.end is not None and counted.end.type == "Complete":

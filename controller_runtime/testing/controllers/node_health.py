@@ -1,4 +1,7 @@
-"""Computes a node's taints from its conditions, and the conditions of a silent node. `nodes` writes them."""
+"""Computes a node's taints from its conditions, and the conditions of a node whose heartbeats have stopped.
+
+The controller in `nodes` writes the results.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -57,7 +60,7 @@ def ready_status(node: Node) -> str | None:
 
 
 def unknown_conditions(node: Node, now: datetime) -> list[dict[str, str | None]]:
-    """Return the conditions to write for a silent node, except those that are already Unknown."""
+    """Return the Unknown conditions to write for a node without heartbeats. Skip those that are already Unknown."""
     bodies: list[dict[str, str | None]] = []
     for type_ in _FROM_KUBELET:
         old = find(node.status.conditions, type_)
@@ -74,9 +77,9 @@ def unknown_conditions(node: Node, now: datetime) -> list[dict[str, str | None]]
 
 
 def no_schedule_taints(node: Node, now: datetime) -> tuple[Taint, ...] | None:
-    """Return the taints that the node's conditions and cordon require, or None if it has them.
+    """Return the node's taints, with the NoSchedule taints updated to match its conditions and cordon.
 
-    Other taints are kept.
+    Unrelated taints are kept. Return None if nothing needs to change.
     """
     wanted = {
         _TAINTS[key]: None
@@ -103,13 +106,16 @@ def no_execute_key(node: Node) -> str | None:
 
 
 def has_no_execute(node: Node, keys: Iterable[str] = (NOT_READY, UNREACHABLE)) -> bool:
-    """Whether the node has one of these NoExecute taints."""
+    """Whether the node has a NoExecute taint with one of these keys."""
     wanted = set(keys)
     return any(taint.effect == NO_EXECUTE and taint.key in wanted for taint in node.spec.taints)
 
 
 def with_no_execute(node: Node, key: str | None, now: datetime) -> tuple[Taint, ...]:
-    """Return the node's taints with only this one of the two NoExecute taints, or with neither."""
+    """Return the node's taints with the NoExecute taint `key`, which is `not-ready` or `unreachable`.
+
+    The other of these two taints is removed. If `key` is None, both are removed.
+    """
     keep = [
         taint
         for taint in node.spec.taints
@@ -128,7 +134,11 @@ def zone_of(node: Node) -> str:
 
 
 def zone_state(*, ready: int, not_ready: int, unhealthy_share: float) -> ZoneState:
-    """Classify a zone. One or two unready nodes are a disruption only if no node is ready."""
+    """Classify a zone by its ready and unready nodes.
+
+    The disruption is full if no node is ready. It is partial if more than two nodes are unready and they make up at
+    least `unhealthy_share` of the zone.
+    """
     if ready == 0 and not_ready > 0:
         return ZoneState.FULL
     if not_ready > 2 and not_ready / (ready + not_ready) >= unhealthy_share:

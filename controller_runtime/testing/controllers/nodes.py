@@ -1,7 +1,8 @@
-"""The node lifecycle controller: marks silent nodes Unknown, and sets taints for readiness, pressure and cordons.
+"""The node lifecycle controller: marks nodes without heartbeats as Unknown, and maintains the nodes' taints.
 
-NoSchedule taints follow each change immediately. A periodic check adds NoExecute taints to one node per zone at a time,
-more slowly in an unhealthy zone. While no node in the cluster is ready, it removes them all (B145).
+NoSchedule taints for readiness, pressure and cordons are updated immediately. A periodic check adds NoExecute taints to
+one node per zone at a time, more slowly in an unhealthy zone. While no node in the cluster is ready, the check removes
+all of these NoExecute taints (B145).
 """
 
 import asyncio
@@ -35,7 +36,7 @@ class _Zone:
 
     state: ZoneState | None = None
     interval: float | None = None
-    """The seconds between two tainted nodes, or None to taint none."""
+    """The seconds to wait after tainting a node before tainting the next, or None to taint no nodes."""
     next_at: datetime | None = None
     waiting: dict[str, None] = field(default_factory=dict)
 
@@ -51,7 +52,7 @@ class NodeController:
         self._settings = settings
         self._clock = clock
         self._pulses: dict[str, Pulse] = {}
-        """By UID."""
+        """The last heartbeat of each node, by node UID."""
         self._zones: dict[str, _Zone] = {}
         self._controller = Controller(
             "node-taints",
@@ -157,7 +158,7 @@ class NodeController:
         )
 
     async def _rate(self, counts: dict[str, Counter[bool]]) -> None:
-        """Set each zone's rate of tainting from its share of ready nodes."""
+        """Set how fast each zone's nodes get NoExecute taints, based on the zone's share of ready nodes."""
         share = self._settings.unhealthy_zone_share
         states = {
             name: node_health.zone_state(ready=count[True], not_ready=count[False], unhealthy_share=share)
@@ -190,7 +191,7 @@ class NodeController:
         return usual
 
     async def _next_in(self, zone: _Zone) -> None:
-        """Taint the waiting nodes, as far as the zone's rate allows."""
+        """Add the NoExecute taint to as many of the zone's queued nodes as its rate limit allows."""
         now = self._clock.now()
         while zone.interval is not None and zone.waiting and (zone.next_at is None or now >= zone.next_at):
             name = next(iter(zone.waiting))

@@ -40,13 +40,17 @@ class State(Enum):
 
     SOLID = auto()
     WAITING = auto()
-    """An owner that waits until this object is gone."""
+    """The owner is being deleted in the foreground, and waits for its dependents to be deleted."""
     ABSENT = auto()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fate:
-    """The owner UIDs to `drop`, or how to `delete` the object. `unblock` first makes its references non-blocking."""
+    """What the garbage collector does with one object.
+
+    `drop` lists the UIDs of the owner references to remove. `delete` is the propagation policy if the object is to be
+    deleted. With `unblock`, `blockOwnerDeletion` is first turned off in the object's owner references.
+    """
 
     drop: tuple[str, ...] = ()
     delete: str | None = None
@@ -55,10 +59,11 @@ class Fate:
 
 
 def fate(item: Item, states: dict[str, State], dependents: Iterable[Item]) -> Fate:
-    """Decide on an object that is not being deleted, given its owners' states by UID.
+    """Decide what to do with an object that is not being deleted, given the states of its owners by UID.
 
-    One solid owner keeps it, and its other references are dropped. Otherwise it is deleted, in the foreground if an
-    owner waits for it and it has dependents.
+    If any owner is `SOLID` (it exists and is not waiting for its dependents), keep the object and drop its references
+    to missing or waiting owners. Otherwise delete the object. Use foreground deletion if an owner is waiting and the
+    object has dependents of its own.
     """
     of = {state: tuple(owner.uid for owner in item.owners if states[owner.uid] is state) for state in State}
     if not item.owners:

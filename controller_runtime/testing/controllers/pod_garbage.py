@@ -1,4 +1,8 @@
-"""Pod garbage collection: pods on deleted or out-of-service nodes, unscheduled ones, and surplus finished ones."""
+"""Pod garbage collection.
+
+It deletes pods on deleted or out-of-service nodes, terminating pods that were never scheduled, and finished pods above
+the limit.
+"""
 
 import logging
 from collections.abc import Iterable
@@ -35,7 +39,7 @@ class Quarantine:
         self._since: dict[str, datetime] = {}
 
     def over(self, missing: Iterable[str], now: datetime) -> list[str]:
-        """Return the nodes that have been missing long enough. A node that returns resets its time."""
+        """Return the nodes that have been missing for the whole delay. The delay starts over if a node reappears."""
         names = set(missing)
         self._since = {name: self._since.get(name, now) for name in sorted(names)}
         return [name for name, since in self._since.items() if now - since >= self._delay]

@@ -1,6 +1,7 @@
-"""The controllers' writes. Each response goes into the store, so a controller sees its own writes immediately.
+"""The write requests of the controllers.
 
-That replaces the expectations that real controllers use.
+Each response is put into the informer's cache, so a controller sees its own writes immediately. The real controllers
+use a mechanism called expectations for the same purpose.
 """
 
 from collections.abc import Mapping
@@ -15,7 +16,7 @@ from controller_runtime.transport import ApiError, Client, Conflict, NotFound, P
 T = TypeVar("T", bound=KubeObject)
 Propagation = Literal["Background", "Foreground", "Orphan"]
 LIFE: tuple[type[Exception], ...] = (ApiError, TransportError)
-"""Routine failures, which are retried."""
+"""The errors that are expected in normal operation. A sync that raises one is retried."""
 
 
 class _Answer(msgspec.Struct):
@@ -24,7 +25,10 @@ class _Answer(msgspec.Struct):
 
 
 class Requests:
-    """Writes that update the store with their response. They raise ApiError and TransportError like the client."""
+    """Sends writes and puts each response into the informer's cache.
+
+    Raises ApiError and TransportError like the client.
+    """
 
     def __init__(self, client: Client) -> None:
         self.client = client

@@ -16,9 +16,10 @@ class ControllerSettings:
     job_backoff_limit_seconds: float = 600.0
     """The maximum delay before a Job's next pod."""
     job_tells_ends_only: bool = False
-    """Write a Job's status only when it ends, with one write for a success. Pods keep their finalizer until deleted.
+    """Whether to save writes by updating a Job's status only when the Job ends.
 
-    The real controller needs three writes so that it can resume after a crash.
+    A success then takes one write, and pods keep their tracking finalizer until they are deleted. The real controller
+    uses three writes so that it can resume after a crash.
     """
     node_monitor_seconds: float = 5.0
     """How often the health of nodes is checked."""
@@ -29,7 +30,10 @@ class ControllerSettings:
     eviction_interval_seconds: float = 10.0
     """At most one node per zone gets a NoExecute taint in this time."""
     unhealthy_zone_share: float = 0.55
-    """With this share of unready nodes, a zone of at most `large_zone_nodes` gets no more NoExecute taints."""
+    """The share of unready nodes at which a zone is unhealthy.
+
+    An unhealthy zone with at most `large_zone_nodes` nodes gets no more NoExecute taints.
+    """
     large_zone_nodes: int = 50
     """In an unhealthy zone with more nodes than this, tainting continues at a tenth of the rate."""
     pod_garbage_seconds: float = 20.0

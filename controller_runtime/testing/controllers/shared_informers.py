@@ -25,12 +25,15 @@ from controller_runtime.watch import WatchClient
 
 
 class SharedInformers:
-    """The stores. Pods are indexed by `node`, `job` (its UID) and `namespace`, and budgets by `namespace`."""
+    """The shared informers and their caches.
+
+    Pods are indexed by `node`, `job` (the Job's UID) and `namespace`. PodDisruptionBudgets are indexed by `namespace`.
+    """
 
     def __init__(
         self, client: WatchClient, others: Iterable[Resource], *, clock: Clock, rng: random.Random | None = None
     ) -> None:
-        """`others` are resources of which only owners and finalizers matter."""
+        """Create the informers. `others` are additional resources, of which only the metadata is cached."""
         rng = rng or random.Random(0)
         self._pods = Informer(client, POD, Pod, clock=clock, rng=rng)
         self._jobs = Informer(client, JOB, Job, clock=clock, rng=rng)
@@ -75,7 +78,7 @@ class SharedInformers:
 
     @property
     def others(self) -> dict[Resource, Store[Anything]]:
-        """Everything else that may own or be owned."""
+        """The caches of the additional resources that are watched for garbage collection."""
         return {resource: informer.store for resource, informer in self._others.items()}
 
     async def run(self) -> None:
@@ -85,7 +88,7 @@ class SharedInformers:
                 group.create_task(informer.run(), name=f"watch {informer.resource}")
 
     async def wait_synced(self) -> None:
-        """Wait until every store holds a whole list."""
+        """Wait until every informer has finished its initial list."""
         for informer in self._informers():
             await informer.wait_synced()
 

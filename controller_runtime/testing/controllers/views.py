@@ -27,7 +27,7 @@ class Owner(OwnerReference, frozen=True, gc=False, rename="camel"):
 
 
 class Meta(ObjectMeta, frozen=True, gc=False, rename="camel"):
-    """Metadata with whole owner references."""
+    """Object metadata, including all fields of the owner references."""
 
     owner_references: tuple[Owner, ...] = ()
     deletion_grace_period_seconds: int | None = None
@@ -139,7 +139,7 @@ class Pod(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def tracked(self) -> bool:
-        """Whether a Job still has to count it."""
+        """Whether the pod has the tracking finalizer, which means that its Job has yet to count it."""
         return TRACKING in self.metadata.finalizers
 
 
@@ -245,7 +245,7 @@ class Job(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def replaces_only_failed(self) -> bool:
-        """Whether a terminating pod is replaced and counted only after it has ended."""
+        """Whether the Job waits for a terminating pod to end before it counts and replaces that pod."""
         return self.spec.pod_replacement_policy == "Failed" or self.spec.pod_failure_policy is not None
 
 
@@ -314,7 +314,10 @@ class LabelSelector(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class BudgetSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A PodDisruptionBudget's spec. At most one bound is set, as a number or a percentage string."""
+    """A PodDisruptionBudget's spec.
+
+    It has at most one of `minAvailable` and `maxUnavailable`: a number or a percentage.
+    """
 
     min_available: int | str | None = None
     max_unavailable: int | str | None = None

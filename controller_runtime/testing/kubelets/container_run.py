@@ -1,7 +1,7 @@
 """One container of a simulated pod: its actual state, and the state that its kubelet has reported.
 
-A real kubelet polls its runtime about once a second. A shorter container is never seen running, and between polls the
-status shows the old state. `shown` is the status from the last poll.
+A real kubelet polls its runtime about once a second. A container that starts and ends between two polls is never
+reported as running. Between polls, the status is out of date. `shown` is the status from the last poll.
 """
 
 import functools
@@ -26,7 +26,7 @@ class Phase(Enum):
 
 
 class Termination(msgspec.Struct, frozen=True, kw_only=True):
-    """How a container ended; times use the state machine's clock."""
+    """How a container ended. Times are on the clock that is passed to `PodRun.advance`."""
 
     exit_code: int
     reason: str
@@ -51,7 +51,7 @@ class Termination(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(slots=True, kw_only=True)
 class ContainerRun:
-    """The mutable state of one container, changed only by `PodRun`. Times are seconds on its clock."""
+    """The mutable state of one container. Only `PodRun` changes it, and times are seconds on the clock of `PodRun`."""
 
     spec: Container
     init: bool
@@ -62,10 +62,10 @@ class ContainerRun:
     started_at: float = 0.0
     ends_at: float = 0.0
     observe_at: float = math.inf
-    """When the kubelet next polls; infinite once it has seen the current state."""
+    """When the kubelet next polls this container. It is infinity if the kubelet has already seen the current state."""
     retry_at: float = 0.0
     back_off: float = 0.0
-    """The delay before the next restart. `delay` is that of the restart that is pending."""
+    """The backoff to use for the next restart. The restart that is already scheduled uses `delay`."""
     delay: float = 0.0
     restarts: int = 0
     pull_failures: int = 0
@@ -85,7 +85,7 @@ class ContainerRun:
 
     @property
     def container_id(self) -> str:
-        """An ID that differs by restart, as a runtime's does."""
+        """The container ID. As with a real runtime, it changes with each restart."""
         return f"containerd://{self.pod_uid.replace('-', '')}{self.spec.name}{self.restarts}"
 
     def show_waiting(self, reason: str, message: str = "", *, offset: float = 0.0) -> None:

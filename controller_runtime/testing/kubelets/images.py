@@ -20,18 +20,18 @@ def is_image(reference: str) -> bool:
 
 
 class NodeImages:
-    """The images of one node. It pulls one at a time, and keeps each."""
+    """The images on one node. The node pulls one image at a time and never removes any."""
 
     def __init__(self) -> None:
         self._ready_at: dict[str, float] = {}
         self._asked_at: dict[str, float] = {}
 
     def ready_at(self, image: str, now: float, seconds: Callable[[], float]) -> float:
-        """When the image is on the node. The first call queues its pull."""
+        """Return the time at which the node will have this image. The first call for an image queues its pull."""
         if image not in self._ready_at:
             self._ready_at[image] = max([now, *self._ready_at.values()]) + seconds()
         return self._ready_at[image]
 
     def first_asked_at(self, image: str, now: float) -> float:
-        """The time of the first call for this image."""
+        """Return the time at which `ready_at` was first called for this image."""
         return self._asked_at.setdefault(image, now)

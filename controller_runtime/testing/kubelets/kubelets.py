@@ -1,7 +1,7 @@
 """Runs the pod state machines of all nodes, with one pod watch, one heap of timers and a few writers.
 
 A pod change or a timer calls `PodRun.advance` synchronously. If the status changed, the pod is queued for a write.
-Changes during an earlier write are merged, as in a kubelet's status manager.
+Changes that occur while the pod's previous write is in progress are merged into one write, as in a real kubelet.
 """
 
 import asyncio
@@ -43,8 +43,8 @@ _logger = logging.getLogger(__name__)
 class Kubelets:
     """Simulated nodes for any API server.
 
-    `run` serves until cancelled, and `wait_ready` returns when the initial nodes exist. Call all methods from the loop
-    of `run`.
+    `run` serves until cancelled, and `wait_ready` returns when the initial nodes exist. Call all methods from the event
+    loop in which `run` runs.
     """
 
     def __init__(
@@ -62,12 +62,12 @@ class Kubelets:
         every_status: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        """Create it inside a running loop.
+        """Create the kubelets. An event loop must be running.
 
         A `namespace` of None serves all namespaces. A period of 0 disables heartbeats.
 
-        All nodes share the writers, so under load a pod's whole lifetime may be merged into one write. That puts less
-        load on the API server than real kubelets would. `every_status` disables the merging.
+        All nodes share the tasks that write pod statuses, so under load all status changes of a pod may be merged into
+        one write. That puts less load on the API server than real kubelets would. `every_status` disables the merging.
         """
         clock = clock or SystemClock()
         self._first_nodes = tuple(nodes)
@@ -89,7 +89,10 @@ class Kubelets:
         self._reports: dict[str, StatusReport] = {}
         self._finished: set[str] = set()
         self._leftovers: dict[str, Pod] = {}
-        """Pods to resume from an earlier kubelet, and finished pods to delete, by UID."""
+        """Pods that a previous kubelet process started and that must be resumed or, if finished, deleted.
+
+        Keyed by UID.
+        """
         self._attempts: dict[str, int] = {}
         self._timers = Timers(self._fire)
         self._writes = WorkQueue("kubelets", backoff=Backoff(base=0.1, cap=10.0))
@@ -111,15 +114,18 @@ class Kubelets:
         return self._rules.rules
 
     def never_applied(self) -> list[Rule]:
-        """Return the current rules that have not been applied yet."""
+        """Return the current rules that have not been applied to any pod or container yet."""
         return self._rules.never_applied()
 
     def set_rules(self, rules: Iterable[Rule]) -> None:
-        """Replace the rules for containers that start from now on. A hanging container hangs until `let_end`."""
+        """Replace the rules for containers that start from now on.
+
+        To end a container that already hangs, call `let_end`.
+        """
         self._rules.replace(rules)
 
     def let_end(self, cr: str) -> None:
-        """Let the hanging containers of that CR succeed now."""
+        """Make the hanging containers of the NodeWright named `cr` succeed now."""
         for run in [run for run in self._runs.values() if run.labels.cr == cr]:
             run.let_end(self._loop.time())
             self._fire(run.uid)
@@ -144,7 +150,7 @@ class Kubelets:
             self._writes.shut_down()
 
     async def wait_ready(self) -> None:
-        """Return when the nodes given at the start exist."""
+        """Wait until the nodes that were passed to the constructor are registered."""
         await self._ready.wait()
 
     async def add_node(self, name: str, template: NodeTemplate | None = None) -> None:
@@ -170,9 +176,10 @@ class Kubelets:
             await self._nodes.patch_ready(node, "Unknown", UNKNOWN)
 
     async def up(self, name: str) -> None:
-        """Start the kubelet again without a reboot. It reports containers that ended meanwhile, and starts the next.
+        """Start a stopped kubelet without rebooting the node.
 
-        A machine that is off stays off: see `power_on`.
+        The kubelet reports the containers that ended while it was stopped, and starts the containers that follow them.
+        This does nothing if the machine is powered off. Use `power_on` for that.
         """
         node = self._node(name)
         if node.power is Power.ON:
@@ -194,7 +201,7 @@ class Kubelets:
         await self._reboots.reboot(self._node(name), seconds=seconds)
 
     async def power_on(self, name: str) -> None:
-        """Boot a machine that is off, such as one that a `never_boot` rule left down. Does nothing to any other."""
+        """Boot a machine that is powered off, for example by a `never_boot` rule. Do nothing if it is not off."""
         await self._reboots.power_on(self._node(name))
 
     # --- pods: events and time ------------------------------------------------------------------------------
@@ -376,7 +383,10 @@ class Kubelets:
         return [name for name in needed_config_maps(pod) if f"{namespace}/{name}" not in store]
 
     async def _look_for_volumes(self, run: PodRun) -> None:
-        """Check for the pod's ConfigMaps. The watch may lag, so a missing one is confirmed with a live read."""
+        """Check that the pod's ConfigMaps exist.
+
+        The watch may lag, so confirm a missing ConfigMap with the API server.
+        """
         if await self._requests.any_missing(run.pod.metadata.namespace, self._absent(run.pod)):
             self._writes.add(run.uid, after=self._timing.mount_retry_seconds / self._timing.speed)
             return

@@ -1,7 +1,8 @@
 """Serves the logs of simulated containers, so that `kubectl logs` works against a real API server on this machine.
 
 The API server forwards a log request to the address and port in the Node's status. A simulated container prints
-nothing, so its log describes what its status shows: the start, the message of the rule that applied, and the exit code.
+nothing, so its log is generated from its status. The log shows the start, the message of the rule that applied, and the
+exit code.
 """
 
 import asyncio

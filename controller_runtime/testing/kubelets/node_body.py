@@ -1,4 +1,4 @@
-"""The Node object of a simulated node: what its kubelet registers, and the patches it sends afterwards. Pure."""
+"""Builds the request bodies with which a simulated kubelet registers and patches its Node. It does no I/O."""
 
 import uuid
 from collections.abc import Mapping, Sequence
@@ -23,9 +23,9 @@ PRESSURES = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeTemplate:
-    """The properties of a node.
+    """The properties of a simulated node.
 
-    The kubelet sets labels and taints only at registration, so they can be changed later.
+    The kubelet sets labels and taints only at registration, so it does not undo later changes to them.
     """
 
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -45,13 +45,13 @@ def new_boot_id() -> str:
 
 
 def address_of(index: int) -> str:
-    """An IP address for the node of that number, out of 10.64.0.0/10."""
+    """Return the IP address of the node with this number, from the range 10.64.0.0/10."""
     number = index + 1
     return f"10.{64 + (number >> 16) % 64}.{(number >> 8) & 255}.{number & 255}"
 
 
 def registration(name: str, template: NodeTemplate, *, boot_id: str, address: str, now: float) -> dict[str, Any]:
-    """The body of the kubelet's POST; `now` is Unix time."""
+    """Return the Node object that the kubelet creates when it registers. `now` is Unix time."""
     labels = {
         "kubernetes.io/hostname": name[:63].rstrip("-."),  # the length limit of a label value
         "kubernetes.io/os": "linux",
@@ -98,7 +98,7 @@ def _addresses(name: str, address: str, endpoint: tuple[str, int] | None) -> dic
 
 
 def ready_condition(status: str, why: tuple[str, str], *, now: float) -> dict[str, Any]:
-    """The Ready condition of a node that changed it."""
+    """Return a Ready condition that changed to `status` at `now`. `why` is its reason and message."""
     stamp = timestamp(now)
     times = {"lastHeartbeatTime": stamp, "lastTransitionTime": stamp}
     return {"type": "Ready", "status": status, "reason": why[0], "message": why[1], **times}

@@ -67,19 +67,19 @@ class SimulatedNode:
     pods: set[str] = field(default_factory=set)
     """UIDs of the pods it runs."""
     power: Power = Power.ON
-    """Only the kubelet of a machine that is on can be `up`."""
+    """Whether the machine is powered on. The kubelet can be `up` only while it is."""
     images: NodeImages = field(default_factory=NodeImages)
 
 
 class Nodes:
     """All simulated nodes, and the loop of their heartbeats.
 
-    A deleted Node object is recreated only when the node boots, because a kubelet registers at startup. Until then it
-    sends no heartbeats, and its pods run until they are deleted.
+    A deleted Node object is recreated only when the node boots, because a kubelet registers at startup. Until that
+    boot, the node sends no heartbeats. Its pods keep running until they are deleted.
     """
 
     def __init__(self, client: Client, *, heartbeat_seconds: float, lease_seconds: float, offset: float) -> None:
-        """A `heartbeat_seconds` or `lease_seconds` of 0 turns it off. Loop time plus `offset` is Unix time."""
+        """Set the heartbeat periods. A period of 0 disables that heartbeat. Loop time plus `offset` is Unix time."""
         self._client = client
         self._periods = {"status": heartbeat_seconds, "lease": lease_seconds}
         self._offset = offset
@@ -87,7 +87,10 @@ class Nodes:
         self._beats: list[tuple[float, int, str, SimulatedNode]] = []
         self._numbers = itertools.count()
         self._addresses: dict[str, str] = {}
-        """Addresses by node name. They are kept, because the pods of a node that registers again have its address."""
+        """IP addresses by node name.
+
+        A node that registers again keeps its address, because its pods still report it.
+        """
         self._more = asyncio.Event()
 
     def get(self, name: str) -> SimulatedNode | None:
@@ -132,7 +135,7 @@ class Nodes:
     async def boot(self, node: SimulatedNode) -> None:
         """Finish a reboot as a starting kubelet does: report a new boot ID with Ready False, then Ready True.
 
-        A node that was deleted from the simulation meanwhile is not recreated, however late the server responds.
+        If the node is removed from the simulation during this call, its Node object is not recreated.
         """
         if self._nodes.get(node.name) is not node:
             return

@@ -12,7 +12,7 @@ from controller_runtime.transport import ApiError, Client, Conflict, NotFound, P
 
 
 class PodRequests:
-    """Patches pod statuses, finishes deletions and reads pods live."""
+    """Sends a kubelet's pod requests: status patches, final deletions and uncached reads."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -47,7 +47,7 @@ class PodRequests:
             await self._client.delete(POD, meta.name, namespace=meta.namespace, uid=meta.uid, grace_period_seconds=0)
 
     async def live(self, pod: Pod) -> LivePod | None:
-        """Read the pod with its stored status. Return None if it is gone."""
+        """Read the pod and its status from the API server. Return None if the pod is gone."""
         meta = pod.metadata
         try:
             found = msgspec.json.decode(await self._client.get(POD, meta.name, namespace=meta.namespace), type=LivePod)

@@ -44,7 +44,11 @@ class PodRun:
         offset: float = 0.0,
         images: NodeImages | None = None,
     ) -> None:
-        """Machine time plus `offset` is Unix time. `earlier_attempts` are those of the Job's earlier pods."""
+        """Prepare to run a pod.
+
+        Adding `offset` to a `now` argument gives Unix time. `earlier_attempts` is the number of attempts that previous
+        pods of the same Job made.
+        """
         self.pod = pod
         self.uid = pod.metadata.uid
         self.labels = labels_of(pod)
@@ -67,7 +71,7 @@ class PodRun:
         self.volumes_missing = False
         self.reboot_wanted = False
         self.reboot_outcome = Outcome()
-        """The outcome that set `reboot_wanted`: it says how the node goes down and whether it comes back."""
+        """The `Outcome` that requested the reboot. It says how the node shuts down and whether it boots again."""
         self._reboot_pending = any(
             run.spec.name == "interrupt" and asks_for_reboot(run.spec.args) for run in self.containers
         )
@@ -98,11 +102,11 @@ class PodRun:
 
     @property
     def attempts(self) -> int:
-        """The number of attempts in this pod: one, plus one for each restart in place."""
+        """The number of attempts in this pod: one, plus one for each container restart."""
         return 1 + max((run.restarts for run in self.containers), default=0)
 
     def advance(self, now: float) -> None:
-        """Do all that is due at `now` and set `wake_at`."""
+        """Make all state changes that are due at `now`, and set `wake_at` to the time of the next one."""
         if self.acknowledged_at is None and not self.never_acknowledged:
             self._acknowledge(now)
         if self.acknowledged_at is not None and not self.ended:
@@ -128,9 +132,9 @@ class PodRun:
         self.wake_at = now
 
     def lose_containers(self, now: float) -> None:
-        """Lose all containers to a reboot or power loss.
+        """End all running containers because the node rebooted or lost power.
 
-        A pod that never restarts fails; others restart from the first one.
+        A pod that has `restartPolicy: Never` or is being stopped ends. Any other pod restarts from its first container.
         """
         if self.acknowledged_at is None or self.ended:
             return
@@ -147,7 +151,7 @@ class PodRun:
             run.phase, run.retry_at, run.back_off = Phase.WAITING, now, 0.0
 
     def let_end(self, now: float) -> None:
-        """Let the containers that hang by a rule succeed now. Call `advance` afterwards."""
+        """Make the hanging containers succeed now. Call `advance` afterwards."""
         for run in self.containers:
             if run.phase is Phase.RUNNING and run.outcome.kind is Kind.HANG:
                 run.outcome, run.ends_at = Outcome(kind=Kind.REBOOT if self._reboots(run) else Kind.SUCCEED), now
@@ -160,7 +164,10 @@ class PodRun:
         self.ended = True
 
     def resume(self, live: LivePod, *, now: float, acknowledged_at: float) -> None:
-        """Resume from an earlier kubelet's status. Ended containers stay ended; running ones end one step from now."""
+        """Continue from the pod status that a previous kubelet process wrote.
+
+        Terminated containers stay terminated. Running containers are timed as if they had started now.
+        """
         self.acknowledged_at = acknowledged_at
         if any(old.state.running or old.state.terminated for old in live.status.init_container_statuses):
             # The volumes were mounted before the first container ran, so their sources no longer matter.
@@ -325,7 +332,11 @@ class PodRun:
         return replace(outcome, kind=Kind.REBOOT) if outcome.kind is Kind.SUCCEED and self._reboots(run) else outcome
 
     def _default(self, run: ContainerRun) -> Outcome:
-        """By default a reboot interrupt reboots once per pod, a workload runs until stopped, and the rest succeed."""
+        """Return the outcome of a container that no rule matches.
+
+        A reboot interrupt reboots the node once per pod. A workload's container runs until it is stopped. Any other
+        container succeeds.
+        """
         if run.spec.name == "interrupt":
             return Outcome(kind=Kind.REBOOT) if self._reboots(run) else Outcome()
         forever = not run.init and not self.labels.job and self.pod.spec.restart_policy == "Always"
@@ -420,7 +431,7 @@ class PodRun:
             self._finish()
 
     def _wait(self, run: ContainerRun, reason: str, message: str) -> None:
-        """Report a container as waiting, in a sandbox that exists."""
+        """Report a container as waiting, and record that the pod's sandbox exists."""
         before = run.shown
         run.show_waiting(reason, message, offset=self.offset)
         self.sandbox_seen = True

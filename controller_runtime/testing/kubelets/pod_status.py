@@ -19,7 +19,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class StatusReport:
-    """Tracks the written status of one pod. `patch` returns the next write."""
+    """Tracks which status has been written for one pod. `patch` returns the next patch to send."""
 
     def __init__(self, run: PodRun, *, host_ip: str) -> None:
         self._run = run
@@ -40,9 +40,10 @@ class StatusReport:
             self._queued.append(body)
 
     def patch(self, now: float) -> bytes | None:
-        """Return the oldest queued patch, or else the patch to the current state, or None.
+        """Return the next status patch to send, and treat it as written from now on.
 
-        It then counts as written.
+        Queued patches come first, oldest first. After them comes a patch to the current state, or None if nothing
+        changed.
         """
         return self._queued.popleft() if self._queued else self._news(now)
 
@@ -108,7 +109,7 @@ def render(run: PodRun, *, host_ip: str) -> Status:
 
 
 def phase_of(run: PodRun) -> str:
-    """The pod's phase as the kubelet computes it; a terminal one only when no container runs any more."""
+    """Compute the pod's phase as a kubelet does. The phase is not Succeeded or Failed while a container is running."""
     if run.refusal is not None:
         return "Failed"
     if run.ended:

@@ -18,7 +18,7 @@ CONFIG_MAP = Resource(group="", version="v1", plural="configmaps", kind="ConfigM
 
 PREFIX = "nodewright.nvidia.com/"
 PULL = "pull"
-"""The stage of a pod that only pulls images (WRK-2)."""
+"""The stage name of a pod that only pulls images (WRK-2)."""
 
 
 class VolumeMount(msgspec.Struct, frozen=True, gc=False):
@@ -51,7 +51,7 @@ class Volume(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class ReadinessGate(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A condition that the pod needs to be Ready. The simulated kubelet never sees it met."""
+    """A condition that must be true for the pod to be Ready. The simulated kubelet always treats it as false."""
 
     condition_type: str = ""
 
@@ -115,14 +115,14 @@ class Terminated(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class State(msgspec.Struct, frozen=True, rename="camel"):
-    """At most one field is set. With neither, the container is waiting."""
+    """A container's state. At most one field is set. If none is set, the container is waiting."""
 
     running: Running | None = None
     terminated: Terminated | None = None
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
-    """A container's status as an earlier kubelet wrote it."""
+    """A container's status, as written by a previous kubelet process."""
 
     name: str
     restart_count: int = 0
@@ -139,7 +139,7 @@ class LiveStatus(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class LivePod(msgspec.Struct, frozen=True, rename="camel"):
-    """A pod read live."""
+    """A pod that was read directly from the API server, including its container statuses."""
 
     metadata: ObjectMeta
     status: LiveStatus = LiveStatus()
@@ -155,7 +155,10 @@ class _Interrupt(msgspec.Struct, frozen=True):
 
 
 class Labels(msgspec.Struct, frozen=True, kw_only=True):
-    """The identity of a stage pod (CON-14, CON-15). Other pods have at most `job`."""
+    """Identifies the Job, NodeWright, package and stage that a pod belongs to (CON-14, CON-15).
+
+    For a pod that does not run a stage, at most `job` is set.
+    """
 
     job: str = ""
     cr: str = ""
@@ -191,7 +194,10 @@ def pulled_package(container: str) -> str:
 
 
 def marked_not_ready(pod: Pod) -> bool:
-    """Whether the node controller marked the pod as not Ready. Unlike a kubelet, it gives no reason."""
+    """Whether the node controller marked the pod as not Ready.
+
+    The node controller sets no reason on the condition, whereas a kubelet always does.
+    """
     return any(
         condition.type == "Ready" and condition.status == "False" and not condition.reason
         for condition in pod.status.conditions
@@ -207,7 +213,7 @@ def asks_for_reboot(args: tuple[str, ...]) -> bool:
 
 
 def needed_config_maps(pod: Pod) -> list[str]:
-    """Return the required ConfigMaps of the volumes that a container mounts. A kubelet ignores the others."""
+    """Return the ConfigMaps that the pod needs to start: those that a container mounts and that are not optional."""
     mounted = {
         mount.name
         for container in (*pod.spec.init_containers, *pod.spec.containers)

@@ -15,7 +15,10 @@ _logger = logging.getLogger(__name__)
 
 
 class Reboots:
-    """Turns machines off and on. `went_down` and `booted` notify the kubelets, which own the pods."""
+    """Turns simulated machines off and on.
+
+    It calls `went_down` and `booted` so that the kubelets can update their pods.
+    """
 
     def __init__(
         self,
@@ -64,7 +67,10 @@ class Reboots:
         return True
 
     async def _stay_off(self, node: SimulatedNode) -> None:
-        """Keep the node off and mark it Unknown, since the node controller cannot detect that without heartbeats."""
+        """Power the node off permanently, and set its Ready condition to Unknown after `Timing.silence_seconds`.
+
+        The node controller cannot be relied on for that, because heartbeats may be disabled in a simulation.
+        """
 
         async def mark_unknown() -> None:
             if node.power is Power.OFF and self._nodes.get(node.name) is node:
@@ -78,14 +84,14 @@ class Reboots:
             await persist(mark_unknown, f"the silence of {node.name}")
 
     async def _same_boot_after(self, node: SimulatedNode, seconds: float) -> bool:
-        """Wait, and return False if the node was deleted or has booted meanwhile."""
+        """Wait for `seconds`. Return False if the node was deleted or has booted during the wait."""
         boot_id = node.boot_id
         await asyncio.sleep(seconds)
         return self._nodes.get(node.name) is node and node.boot_id == boot_id
 
 
 async def persist(act: Callable[[], Awaitable[None]], what: str) -> None:
-    """Call `act`, retrying every second for a minute while the server fails or does not respond. Then raise."""
+    """Call `act`. If the server fails or does not respond, retry every second, and raise the error after a minute."""
     for _ in range(60):
         try:
             await act()

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 
 class Timers:
-    """Calls `fire(key)` when a key's time has come. A key has one time; setting it again replaces it."""
+    """Calls `fire(key)` at the time set for each key. Setting a key again replaces its previous time."""
 
     def __init__(self, fire: Callable[[str], None]) -> None:
         self._fire = fire
@@ -20,7 +20,7 @@ class Timers:
         self._next = math.inf
 
     def set(self, key: str, when: float) -> None:
-        """Fire `key` at loop time `when`; infinity is never."""
+        """Schedule `fire(key)` for loop time `when`. If `when` is infinity, the key never fires."""
         if self._due.get(key, math.inf) == when:
             return
         if when == math.inf:
@@ -32,7 +32,7 @@ class Timers:
             self._arm(when)
 
     def drop(self, key: str) -> None:
-        """Forget the key's time."""
+        """Cancel the timer of this key."""
         self._due.pop(key, None)
 
     def close(self) -> None:

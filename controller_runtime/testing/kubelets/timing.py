@@ -14,7 +14,10 @@ KILLED, TERMINATED_BY_SIGNAL, LOST = 137, 143, 255
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timing:
-    """Durations in seconds. `speed` divides the kubelet's own delays, but not steps or a pod's deadline."""
+    """The durations of a simulated kubelet, in seconds.
+
+    The kubelet's own delays are divided by `speed`. The run times of containers and the deadlines of pods are not.
+    """
 
     step_seconds: float = 0.2
     """How long a container runs when no rule says otherwise."""
@@ -23,7 +26,10 @@ class Timing:
     pull_of: Callable[[str, str], float] | None = None
     """Returns how long a node takes to pull an image of a NodeWright's pod. If unset, pulls are instant."""
     look_seconds: float = 1.0
-    """The delay until a container is reported as running (the PLEG period). A shorter container never is."""
+    """The delay until a container is reported as running (the PLEG period).
+
+    A container that ends sooner is never reported as running.
+    """
     terminate_seconds: float = 0.1
     """How long a container takes to end after SIGTERM."""
     back_off_seconds: float = 10.0
@@ -32,7 +38,10 @@ class Timing:
     boot_seconds: float = 1.0
     """How long a node is down when it reboots."""
     silence_seconds: float = 50.0
-    """How long a node that never boots again still reads Ready: the node controller's grace period."""
+    """How long a node that never boots again is still shown as Ready.
+
+    This models the node controller's grace period.
+    """
     speed: float = 1.0
 
     def back_off(self, failures: int) -> float:

@@ -23,7 +23,7 @@ def age(moment: datetime | None, now: datetime) -> str:
 
 
 def duration(seconds: float) -> str:
-    """Format a duration, with two units while the larger one is small. A future time gives `<invalid>`."""
+    """Format a duration as kubectl does: `3m20s`, but `45m`. A negative duration gives `<invalid>`."""
     whole = int(seconds)
     if whole < -1:
         return "<invalid>"

@@ -40,7 +40,7 @@ from controller_runtime.testing.api_server.objects.typed_objects import (
 from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, same
 
 MOST_UPDATERS: Final = 10
-"""Update entries beyond this number are merged into `ancient-changes`, oldest first."""
+"""The maximum number of Update entries in `managedFields`. The oldest are merged into `ancient-changes`."""
 _ANCIENT: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _SELF: Final = "current-operation"
@@ -62,7 +62,7 @@ _UNOWNED: Final[FieldSet] = frozenset(
 
 
 class ApplyError(Exception):
-    """An apply that fails regardless of ownership. `status` and `message` match the real server's."""
+    """An apply failed for a reason other than a field conflict. `status` and `message` match the real server's."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
@@ -151,7 +151,7 @@ class _Write:
     reset: frozenset[str] = field(default_factory=frozenset)
 
     def owned(self, fields: set[FieldPath] | FieldSet) -> FieldSet:
-        """Return the set without the fields that this write cannot change."""
+        """Return `fields` without those that this write cannot change, and that its manager therefore cannot own."""
         if not self.reset:
             return frozenset(fields)
         return frozenset(path for path in fields if path[0] not in self.reset)
@@ -171,7 +171,10 @@ def _write(schema: MergeSchema, subresource: str) -> _Write:
 
 
 def _settle(record: Record, writer: Writer, changes: Comparison, *, force: bool) -> None:
-    """Remove changed and deleted fields from all other managers. Without `force`, changed ones conflict."""
+    """Take the ownership of changed and deleted fields away from all other managers.
+
+    Without `force`, raise `ApplyConflict` instead if another manager owns a changed field.
+    """
     changed = changes.modified | changes.added
     conflicts = {other: entry.fields & changed for other, entry in record.items() if other != writer}
     if not force and any(conflicts.values()):
@@ -238,11 +241,13 @@ def update_managers(
     schema: MergeSchema,
     now: datetime,
 ) -> JsonObject:
-    """Return `after` with the managed fields of a create (`before` is None), update or patch by this manager.
+    """Return `after` with `managedFields` updated for a create, update or patch by this manager.
 
-    Managed fields in the request are accepted, except for a subresource; if they are empty, the live ones are used.
-    `[{}]` clears them on an existing object until the next apply. The manager's `time` changes only if it gains a
-    field. Raises ValueError for an operation other than Update, since `apply` does its own tracking.
+    `before` is None for a create. If the request has its own `managedFields` and is not for a subresource, the update
+    starts from those entries. Otherwise it starts from the live entries. Sending `[{}]` clears the managed fields of an
+    existing object until the next apply. The manager's `time` changes only if the manager gains a field.
+
+    Raises ValueError for an operation other than Update, since `apply` does its own tracking.
     """
     if operation != "Update":
         raise ValueError(f"update_managers records updates, not {operation!r}; apply() records its own.")
@@ -280,10 +285,10 @@ def apply(
     """Return the result of applying `applied` to `live` (None for a create). The caller sets defaults.
 
     Server-set metadata is kept from `live`, except an applied `resourceVersion` or `uid`, which the caller checks as a
-    precondition. As on a real server, a container that loses its last field becomes null in a custom resource, which
-    validation rejects unless it is nullable or has a default. If only the managed fields change, the manager's entry
-    keeps its time, and a new entry has none. Raises `ApplyConflict` unless forced, and `ApplyError` for an invalid
-    object.
+    precondition. As on a real server, a map or list in a custom resource becomes null when it loses its last entry.
+    Validation rejects that null unless the field is nullable or has a default. If only the managed fields change, the
+    manager's existing entry keeps its timestamp, and a new entry gets no timestamp. Raises `ApplyConflict` unless
+    forced, and `ApplyError` for an invalid object.
     """
     if _metadata(applied).get("managedFields") is not None:
         raise ApplyError(400, "metadata.managedFields must be nil")

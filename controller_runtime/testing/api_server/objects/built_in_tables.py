@@ -14,7 +14,7 @@ _NONE: Final = "<none>"
 
 
 def _columns(*names: str, wide: Iterable[str] = (), **types: str) -> tuple[Column, ...]:
-    """Build columns by name. Those in `wide` have priority 1.
+    """Build columns by name. The columns in `wide` are shown only with `-o wide`.
 
     `types` gives the type of each non-string column, with `_` in place of `-` and spaces in its name.
     """

@@ -38,21 +38,21 @@ Check = Callable[[JsonValue], bool]
 
 @dataclass(frozen=True, kw_only=True)
 class Rule:
-    """A supported rule: the path of its `self`, its checks and its message."""
+    """A supported CEL rule: the path of the field that `self` refers to, the checks, and the error message."""
 
     below: tuple[str, ...]
     alternatives: tuple[tuple[Check, ...], ...]
-    """The rule holds if all checks of any one alternative hold."""
+    """The operands of `||`, each a group of checks joined by `&&`. The rule passes if any group passes."""
     message: str
     field_path: str
     self_type: str
 
     def is_below(self, name: str) -> bool:
-        """Whether the rule's `self` is this field of the object or within it."""
+        """Whether the rule applies to the top-level field `name`, or to a field inside it."""
         return self.below[:1] == (name,)
 
     def errors(self, obj: JsonObject) -> list[FieldError]:
-        """Evaluate the rule, which gives at most one error. It passes if its `self` is absent."""
+        """Evaluate the rule and return at most one error. The rule passes if the field that it applies to is absent."""
         found, value = _at(obj, self.below)
         if not found or value is None:
             return []

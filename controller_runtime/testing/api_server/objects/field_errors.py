@@ -26,10 +26,13 @@ class ErrorType(StrEnum):
 
 @dataclass(frozen=True)
 class FieldError:
-    """An error in one field. `str()` gives its line in the response's message; `message` is that of its cause."""
+    """An error in one field.
+
+    `str()` gives the text for the message of the `Status`. `message` gives the text for its entry in `details.causes`.
+    """
 
     path: str
-    """`spec.packages[0].name`; `<nil>` for errors that Kubernetes gives no path."""
+    """The field's path, such as `spec.packages[0].name`. It is `<nil>` where Kubernetes reports no path."""
     type: ErrorType
     message: str
 

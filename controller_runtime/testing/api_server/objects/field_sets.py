@@ -77,7 +77,7 @@ def path_text(path: FieldPath) -> str:
 
 
 def in_report_order(fields: Iterable[FieldPath]) -> list[FieldPath]:
-    """Sort paths as conflict messages do: at each level, the set's own paths come before deeper ones."""
+    """Sort paths as conflict messages do: at each level, paths that end there come before paths that go deeper."""
 
     def order(path: FieldPath) -> list[tuple[bool, str]]:
         return [(depth < len(path), element) for depth, element in enumerate(path, start=1)]

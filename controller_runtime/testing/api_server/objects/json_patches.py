@@ -22,8 +22,8 @@ _OP_TYPE: Final = "jsonPatchOp"
 class PatchError(Exception):
     """A patch that cannot be decoded (400), cannot be applied (422), or causes an internal error (500).
 
-    `status` and `message` are those of Kubernetes. A 422 always has the same message, so `cause` has the detail for
-    debugging.
+    `status` and `message` are those of Kubernetes. Every 422 has the same message, so read `cause` to find out what
+    failed.
     """
 
     def __init__(self, status: int, message: str, *, cause: str = "") -> None:
@@ -55,9 +55,9 @@ def json_patch(document: JsonValue, operations: JsonValue) -> JsonValue:
 
 
 def merge_patch(document: JsonObject, patch: JsonValue) -> JsonObject:
-    """Return the merged document: null removes a key, maps merge, other values replace. Unchanged parts are shared.
+    """Apply a merge patch: null removes a key, maps are merged, and other values are replaced.
 
-    Raises `PatchError` with 400 if the patch is not a map.
+    The result shares its unchanged parts with the input. Raises `PatchError` with 400 if the patch is not a map.
     """
     if patch is None:
         raise PatchError(400, "Invalid JSON Patch")
@@ -133,7 +133,10 @@ def _decoded(token: str) -> str:
 
 
 def _find(root: JsonValue, pointer: str) -> tuple[JsonValue, str]:
-    """Return the container of the pointer's last token, and that token; `(None, "")` if a parent is missing."""
+    """Resolve a JSON pointer to the parent map or list and the last token.
+
+    Return `(None, "")` if a parent is missing.
+    """
     tokens = pointer.split("/")
     if len(tokens) < 2:
         return None, ""

@@ -1,8 +1,8 @@
 """Handles the switch from client-side `kubectl apply` to `kubectl apply --server-side`.
 
-Client-side apply records the manifest in an annotation and owns its fields as an updater. For the manager `kubectl`, a
-real server ignores conflicts on fields that the annotation lists and that have not changed since, and keeps the
-annotation up to date.
+Client-side apply records the manifest in an annotation, and owns the manifest's fields through an Update entry. When
+the manager `kubectl` later applies server-side, a real server ignores conflicts on fields that still have the value in
+the annotation. The server also keeps the annotation up to date.
 """
 
 import json

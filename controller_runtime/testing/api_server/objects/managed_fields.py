@@ -11,7 +11,7 @@ _OPERATIONS: Final = ("Apply", "Update")
 
 @dataclass(frozen=True, kw_only=True, order=True)
 class Writer:
-    """The identity of a managed-fields entry. An applier's identity does not include the API version."""
+    """What identifies an entry of `managedFields`. The API version is part of it for Update, but not for Apply."""
 
     operation: str
     name: str

@@ -1,8 +1,8 @@
 """Describes how a kind's lists and maps merge, for server-side apply and for strategic merge patch.
 
-The two are separate in Kubernetes too: a Job's conditions merge by type in a strategic merge patch and are atomic in an
-apply. A CRD's rules come from its schema, and a built-in kind's from `merge_tables.py`. By default maps merge by key
-and lists are replaced.
+As in Kubernetes, the two operations have separate rules: a Job's conditions merge by type in a strategic merge patch
+and are atomic in an apply. A CRD's rules come from its schema, and a built-in kind's from `merge_tables.py`. By default
+maps merge by key and lists are replaced.
 """
 
 from __future__ import annotations
@@ -46,17 +46,17 @@ class MergeSchema:
     fields: Mapping[str, MergeSchema] = field(default_factory=dict)
     items: MergeSchema | None = None
     values: MergeSchema | None = None
-    """The schema of the values of a map with free keys."""
+    """The schema of the values of a map whose keys the user chooses, such as `labels`."""
     open: bool = False
-    """Whether unknown fields are kept (x-kubernetes-preserve-unknown-fields) and treated as free keys."""
+    """Whether unknown fields are kept (x-kubernetes-preserve-unknown-fields) and treated like map keys."""
     closed: bool = False
     """Whether applying a field outside `fields` is an error. False for built-in kinds."""
     keeps_nulls: bool = False
-    """At a kind's root: whether nulls are stored, rather than dropped by decoding into Go types."""
+    """Whether nulls are stored, rather than dropped by decoding into Go types. Set only on a kind's root schema."""
     always: frozenset[str] = frozenset()
-    """Fields that a built-in object always has, even if empty. Writing below them does not make them owned."""
+    """Fields that a built-in object always has, even if empty. A manager that writes inside one does not own it."""
     resets: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: {"": ("status",), "status": ("spec",)})
-    """At a kind's root: by subresource, the fields that a write cannot change and therefore cannot own."""
+    """The fields that a write cannot change or own, by subresource. Set only on a kind's root schema."""
 
     @property
     def patch_strategy(self) -> str:
@@ -69,11 +69,11 @@ class MergeSchema:
         return self.items or _UNKNOWN
 
     def field(self, name: str) -> MergeSchema:
-        """Return the schema of a map's key."""
+        """Return the schema of the value under this key."""
         return self.fields.get(name) or self.values or (_FREE if self.open else _UNKNOWN)
 
     def names(self, key: str) -> bool:
-        """Whether the key is a field of the kind, not a free key that a user chose."""
+        """Whether the key is a declared field of the kind, rather than a map key that a user chose."""
         return key in self.fields or (self.values is None and not self.open)
 
     def with_metadata(self, metadata: MergeSchema) -> MergeSchema:
@@ -82,7 +82,7 @@ class MergeSchema:
 
     @staticmethod
     def from_crd(schema: JsonObject, *, status_subresource: bool = True) -> MergeSchema:
-        """Build it from a CRD version's `openAPIV3Schema`, with the standard schema for metadata.
+        """Build the schema from a CRD version's `openAPIV3Schema`, with the standard schema for metadata.
 
         It reads x-kubernetes-list-type, x-kubernetes-list-map-keys and x-kubernetes-map-type.
         """

@@ -19,7 +19,7 @@ _FREE_KEYS: Final = MergeSchema(values=MergeSchema())
 
 
 def _by(key: str, items: MergeSchema | None = None, *, strategies: tuple[str, ...] = _MERGE) -> MergeSchema:
-    """A list that both applies and strategic patches merge by this key."""
+    """Return the schema of a list that both server-side apply and strategic merge patch merge by this key."""
     return MergeSchema(
         list_type=ListType.MAP,
         list_keys=(key,),
@@ -30,7 +30,7 @@ def _by(key: str, items: MergeSchema | None = None, *, strategies: tuple[str, ..
 
 
 def _ports(key: str) -> MergeSchema:
-    """Return a list of ports, keyed by number and protocol in an apply, and by number in a strategic patch."""
+    """Return the schema of a list of ports. Apply merges it by number and protocol, a strategic patch by number."""
     return replace(_by(key), list_keys=(key, "protocol"), key_defaults={"protocol": "TCP"})
 
 

@@ -70,7 +70,7 @@ def _state(obj: JsonObject, spec: JsonObject, status: JsonObject, now: datetime)
 
 
 def _stuck(init: list[Container], sidecars: set[str], total: int) -> tuple[str | None, int]:
-    """Return the status of the init container that blocks the pod, if any, and the number of statuses read."""
+    """Return the STATUS text if an init container blocks the pod, and the number of init containers examined."""
     for at, each in enumerate(init):
         state = each.get("state") or {}
         ended, waits = state.get("terminated"), state.get("waiting") or {}

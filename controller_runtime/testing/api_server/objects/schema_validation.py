@@ -51,7 +51,7 @@ def value_errors(value: JsonValue, schema: JsonObject, path: str) -> list[FieldE
 _LEAST_INTEGER: Final = -(1 << 63)
 _MOST_INTEGER: Final = (1 << 63) - 1
 _EXACT: Final = float(1 << 53)
-"""From this size on, floats cannot represent every integer and are not accepted as integers."""
+"""The magnitude from which floats cannot represent every integer. Such floats are not accepted as integers."""
 
 
 def json_type(value: JsonValue) -> str:

@@ -63,13 +63,16 @@ class StructuralSchema:
 
     @staticmethod
     def from_crd(schema: JsonObject) -> StructuralSchema:
-        """Build it from `openAPIV3Schema`, which is assumed to be structural."""
+        """Build the schema from `openAPIV3Schema`, which is assumed to be structural."""
         structural = StructuralSchema(schema)
         found, ignored = cel.read_rules(schema)
         return replace(structural, rules=found, ignored_rules=ignored)
 
     def prune(self, obj: JsonObject) -> JsonObject:
-        """Return the object without unknown fields. Those below `x-kubernetes-preserve-unknown-fields` are shared."""
+        """Return the object without unknown fields.
+
+        Values below `x-kubernetes-preserve-unknown-fields` are kept, and are shared with the input rather than copied.
+        """
         return _prune_root(obj, self.schema, [])
 
     def unknown_fields(self, obj: JsonObject) -> list[str]:
@@ -91,7 +94,8 @@ class StructuralSchema:
     def validate(self, obj: JsonObject, *, only: str = "") -> list[FieldError]:
         """Return the errors of a pruned and defaulted object. `only="status"` checks just the status.
 
-        Unlike the real server, it does not ratchet: values that were already invalid are still rejected.
+        Unlike the real server, this also rejects invalid values that an update leaves unchanged (no validation
+        ratcheting).
         """
         schema, value = self.schema, obj
         if only:

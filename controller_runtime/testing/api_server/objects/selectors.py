@@ -251,10 +251,10 @@ class FieldQuery:
         return FieldQuery(tuple(requirements))
 
     def check(self, supported: Sequence[str] | Mapping[str, Any], kind: str = "") -> None:
-        """Raise `SelectorError` for an unsupported field.
+        """Raise `SelectorError` if the selector uses a field that is not in `supported`.
 
-        With `kind`, the message is that of a built-in kind with its own selectable fields. Without it, the message is
-        that of all other kinds, which support only name and namespace.
+        Kubernetes has two messages for this error. Pass `kind` to get the message for built-in kinds that have their
+        own selectable fields. Omit it to get the message for kinds that support only name and namespace.
         """
         for requirement in self.requirements:
             if requirement.field in supported:
@@ -278,7 +278,10 @@ class FieldQuery:
         return True
 
     def required(self, field: str) -> str | None:
-        """Return the value that an equality term requires of the field, if any. A list by name can then be a lookup."""
+        """Return the value that the selector requires this field to equal, if any.
+
+        This lets a list look up one name.
+        """
         return next((each.value for each in self.requirements if each.equal and each.field == field), None)
 
 

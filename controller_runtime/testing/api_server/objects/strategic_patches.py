@@ -1,8 +1,8 @@
 """Strategic merge patch: a merge patch with list strategies and directives. Use it through `patches.py`.
 
 The directives are `$patch: delete|replace`, `$setElementOrder/LIST`, `$deleteFromPrimitiveList/LIST` and `$retainKeys`.
-List strategies come from `MergeSchema`. An unknown list is replaced and an unknown map is merged, where the real server
-responds 500. For custom resources the server rejects this patch type earlier, with 415.
+List strategies come from `MergeSchema`. A list that the schema does not know is replaced, and such a map is merged. The
+real server responds 500 in both cases. For custom resources the server rejects this patch type earlier, with 415.
 """
 
 from operator import itemgetter
@@ -54,7 +54,7 @@ def _list_of(value: JsonValue) -> list[JsonValue]:
 
 
 def _merge_maps(original: JsonObject, patch: JsonObject, schema: MergeSchema) -> JsonObject:
-    """Return a new map that shares the untouched parts. It may modify `patch`."""
+    """Merge `patch` into `original` and return a new map that shares the unchanged parts. `patch` may be modified."""
     original = dict(original)
     if _DIRECTIVE in patch:
         directive = patch[_DIRECTIVE]
@@ -119,7 +119,7 @@ def _merge_lists(original: list[JsonValue], patch: list[JsonValue], field: Merge
 
 
 def _element(*lists: list[JsonValue]) -> JsonValue:
-    """Return a sample element. All elements must have the same type, and none may be a list."""
+    """Return one element as a sample, after checking that all elements have the same type and none is a list."""
     items = [item for items in lists for item in items]
     if not items:
         raise PatchError(500, "no elements in any of the given slices")
@@ -137,7 +137,7 @@ def _no_key(item: JsonObject, key: str) -> PatchError:
 def _obey_elements(
     original: list[JsonValue], patch: list[JsonValue], key: str
 ) -> tuple[list[JsonValue], list[JsonValue]]:
-    """Apply the elements that are directives. Returns the remaining list and the remaining patch elements."""
+    """Apply the `$patch` directives among a list's elements. Return what remains of the list and of the patch."""
     rest: list[JsonValue] = []
     replaces = False
     for item in patch:
@@ -193,7 +193,10 @@ def _contains(items: list[JsonValue], sought: JsonValue, key: str) -> bool:
 
 
 def _in_order(merged: list[JsonValue], *, wanted: list[JsonValue], live: list[JsonValue], key: str) -> list[JsonValue]:
-    """Order the patch's items as in the patch and the others as in the live list, interleaved by live order."""
+    """Sort a merged list. Items in `wanted` follow its order, and the other items follow the order of `live`.
+
+    The two groups are then interleaved by their positions in `live`.
+    """
     if key:
         for item in (*merged, *wanted, *live):
             if key not in item:
@@ -285,7 +288,10 @@ def _retain(original: JsonObject, patch: JsonObject) -> None:
 
 
 def _left_of(value: JsonValue, *, with_nulls: bool = False) -> JsonValue:
-    """Strip directives from a value that has no live counterpart. Also strip nulls in maps, unless `with_nulls`."""
+    """Remove directives from a patch value that has nothing to merge with.
+
+    Also remove null keys, unless `with_nulls`.
+    """
     kind = type(value)
     if kind is dict:
         if value.get(_DIRECTIVE) is not None or (with_nulls and _DIRECTIVE in value):

@@ -48,10 +48,10 @@ class TableLayout:
 
 
 def layout_of(group: str, kind: str, printer_columns: Sequence[JsonObject] | None = None) -> TableLayout:
-    """Return the layout of a kind.
+    """Return the table layout of a kind. Raises `JsonPathError` for an unsupported column.
 
-    `printer_columns` are a CRD version's `additionalPrinterColumns` (empty for just the age), or None for a built-in
-    kind. Raises `JsonPathError` for an unsupported column.
+    For a custom resource, pass the `additionalPrinterColumns` of its CRD version as `printer_columns`. An empty list
+    gives only name and age. For a built-in kind, pass None.
     """
     if printer_columns is not None:
         return _custom(printer_columns)

@@ -1,7 +1,8 @@
-"""Treats objects as trees of owned fields, to list, merge, compare and remove fields.
+"""Lists, merges, compares and removes the fields of an object, in the units in which field managers own them.
 
-A leaf is owned as a unit: a scalar, null, or an atomic or empty list or map. Among a kind's declared fields only leaves
-are owned. A container is also owned if the user chose its key: a list element, or a free key of a map.
+A leaf is owned as a whole. Leaves are scalars, nulls, and lists or maps that are atomic or empty. A field that the kind
+declares is owned only if it is a leaf. A list element, or a map entry whose key the user chose, is owned even if it has
+fields of its own.
 """
 
 from collections.abc import Iterator
@@ -137,7 +138,7 @@ def fields_of(value: JsonValue, schema: MergeSchema) -> FieldSet:
 
 
 def with_named(fields: FieldSet, schema: MergeSchema) -> FieldSet:
-    """Add the declared containers of these fields, which are owned only through their contents."""
+    """Return `fields` plus those of their parents that the kind declares, such as `spec` for `spec.replicas`."""
     found = set(fields)
     for path in fields:
         place = schema
@@ -217,7 +218,7 @@ def _compare_children(
 
 
 def _grouped(value: JsonValue, schema: MergeSchema) -> dict[str, list[JsonValue]]:
-    """Group the children by path element. Duplicates in a stored list are owned as one."""
+    """Group the children of a list or map by path element. Duplicate list elements fall into one group."""
     groups: dict[str, list[JsonValue]] = {}
     for element, item, _ in _children(value, schema):
         groups.setdefault(element, []).append(item)
@@ -242,7 +243,7 @@ def merge(live: JsonValue, applied: JsonValue, schema: MergeSchema) -> JsonValue
 
 
 def _merge_lists(live: list[JsonValue], applied: list[JsonValue], schema: MergeSchema) -> list[JsonValue]:
-    """Merge two lists. An element that is only in the live list stays before the next shared element."""
+    """Merge two lists. An element that is only in the live list stays before the next element that is in both."""
     held = [(element, item) for element, item, _ in _children(live, schema)]
     wanted = [(element, item) for element, item, _ in _children(applied, schema)]
     by_element = dict(held)
@@ -280,7 +281,7 @@ def _merge_lists(live: list[JsonValue], applied: list[JsonValue], schema: MergeS
 
 
 def remove(value: JsonValue, fields: FieldSet, schema: MergeSchema) -> JsonValue:
-    """Return the object without these fields. As on a real server, an emptied container becomes null."""
+    """Return the object without these fields. As on a real server, a map or list that ends up empty becomes null."""
     return _remove(value, _tree(fields), schema) or {}
 
 
