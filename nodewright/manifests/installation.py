@@ -1,7 +1,7 @@
 """Builds the objects that install the operator, from the files that `kubectl apply -k deploy` uses (CLI-19).
 
-A wheel carries those files under `bundled/`; a checkout has them at its root. Only the parts of kustomize that they
-use are implemented: `resources` and `namespace`.
+A wheel has those files under `bundled/`, and a source checkout has them at its root. This module implements only the
+kustomize features that the files use: `resources` and `namespace`.
 """
 
 from collections.abc import Iterator
@@ -48,7 +48,7 @@ def _load(file: Path) -> list[dict[str, Any]]:
 
 
 def _moved(value: Any, namespace: str) -> Any:
-    """Point every reference to the default namespace at another one: objects, role subjects and webhook services."""
+    """Replace the default namespace with `namespace` in objects, role subjects and webhook services."""
     if isinstance(value, list):
         return [_moved(item, namespace) for item in value]
     if not isinstance(value, dict):

@@ -10,9 +10,12 @@ _INVISIBLE: Final = re.compile("[\u00a0\u00ad\u1680\u2000-\u200f\u202a-\u202f\u2
 _IN_SYNTAX: Final = re.compile(
     rf"""^[ \t-]*(?:[\w./"'-]+:? *["']?)?({_INVISIBLE.pattern})|["'\]}}] *({_INVISIBLE.pattern})""", re.MULTILINE
 )
-"""An invisible character in the indentation, beside a key or after a closing quote. Elsewhere it is ordinary text."""
+"""Matches an invisible character in the indentation, beside a key or after a closing quote.
+
+Anywhere else, such a character is ordinary text and does not break the YAML.
+"""
 _LINES_BACK: Final = 3
-"""The parser usually fails a few lines after the character."""
+"""How many lines before a parser error are searched, because the parser often fails after the invisible character."""
 
 
 def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:

@@ -17,7 +17,7 @@ import yaml
 MOST_VALUES: Final = 1_000_000
 """The maximum number of values in a document after its aliases are expanded."""
 _MOST_EXPORTED: Final = 20_000_000
-"""The same limit for an export of the nodes or pods of a large cluster."""
+"""Replaces `MOST_VALUES` for exports, such as the nodes or pods of a large cluster."""
 _PREFIX: Final = "tag:yaml.org,2002:"
 _BOOLEANS: Final = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),

@@ -1,7 +1,7 @@
 """Reads the output of `kubectl get`, in JSON or YAML, as plain objects without line numbers.
 
-Use it for large exports such as nodes and pods. Manifests go through `reader`, which keeps positions. Both accept the
-same text.
+Use this module for large exports such as nodes and pods. For manifests use `reader`, which keeps line numbers. Both
+modules accept the same syntax.
 """
 
 import json
@@ -15,7 +15,7 @@ from nodewright.manifests.invisible import describe_yaml_error
 
 
 class ObjectsError(ValueError):
-    """The text is not a list of Kubernetes objects. The message follows the file name in an error."""
+    """The text is not a list of Kubernetes objects. The message is worded to be printed after the file's name."""
 
 
 def objects_in(text: str, *, plural: str) -> list[dict[str, Any]]:
@@ -50,7 +50,10 @@ def fill_empty_metadata(fields: dict[str, Any]) -> None:
 
 
 def _flatten(value: Any, kind: str, plural: str) -> Iterator[dict[str, Any]]:
-    """Items of a typed list, such as a `PodList` from the API server, take their kind from the list."""
+    """Yield the objects in a value, with lists expanded.
+
+    Items of a typed list, such as `PodList`, get its item kind.
+    """
     if isinstance(value, list):
         for item in value:
             yield from _flatten(item, kind, plural)

@@ -129,7 +129,10 @@ def check_documents(documents: Iterable[Document]) -> Manifests:
 
 
 def files_of(files: Iterable[str]) -> Iterator[str]:
-    """Yield the files, with directories expanded. Raises ManifestError for an empty directory or name."""
+    """Yield the files, with directories expanded.
+
+    Raises ManifestError for an empty name or a directory without manifests.
+    """
     for file in files:
         if not file:
             raise ManifestError('"": the file name is empty; pass a file with manifests, or - for standard input')
@@ -157,7 +160,7 @@ def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
 
 
 def text_of(file: Path) -> str:
-    """Return the text of a file in UTF-8, or in UTF-16 with a byte order mark, which PowerShell's `>` writes."""
+    """Return the text of a file. It may be UTF-8, or UTF-16 with a byte order mark, as PowerShell's `>` writes it."""
     return _decode(file.read_bytes())
 
 

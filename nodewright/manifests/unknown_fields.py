@@ -1,7 +1,7 @@
 """Finds unknown fields in a manifest and suggests the intended name.
 
-The API server drops such a field and `kubectl apply` rejects it. Ignoring it could, for example, run a rollout without
-its misspelt budget. The known fields come from the generated CRDs.
+The API server drops an unknown field, and `kubectl apply` rejects it. If the field were silently ignored, a misspelt
+budget would let a rollout run without any limit. The known fields come from the generated CRDs.
 """
 
 import functools
@@ -24,7 +24,10 @@ _CRDS: Final = {
 
 
 def unknown_fields(kind: str, fields: Mapping[str, Any]) -> list[Fault]:
-    """Return an error for each unknown field of this kind. The status and the values of unknown fields are skipped."""
+    """Return an error for each unknown field in an object of this kind.
+
+    The check does not look inside `status`, or inside a field that is itself unknown.
+    """
     schema = _schema(kind)
     found = list(_of_object(fields, schema, ""))
     metadata = fields.get("metadata")

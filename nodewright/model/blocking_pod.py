@@ -1,4 +1,4 @@
-"""The pods that hold a drain, as the annotation `drainBlocked_<cr>` lists them, and their reasons (INT-8)."""
+"""The pods that block a drain, and the reasons why. The Node annotation `drainBlocked_<cr>` lists them (INT-8)."""
 
 from typing import Final
 
@@ -25,12 +25,12 @@ class BlockingPod(msgspec.Struct, frozen=True):
 
     @staticmethod
     def of(pod: WorkloadPod, reason: str, message: str) -> "BlockingPod":
-        """The entry for a pod."""
+        """Build the `BlockingPod` that describes this pod."""
         return BlockingPod(pod.metadata.namespace, pod.metadata.name, reason, message)
 
     @staticmethod
     def parse_all(text: str) -> tuple["BlockingPod", ...]:
-        """The entries of an annotation; none if it is unreadable."""
+        """Parse the annotation's text into a tuple of pods. The tuple is empty if the text is unreadable."""
         try:
             return msgspec.json.decode(text, type=tuple[BlockingPod, ...])
         except (msgspec.DecodeError, UnicodeError, RecursionError):
@@ -38,5 +38,5 @@ class BlockingPod(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> str:
-        """`namespace/name`."""
+        """The pod's `namespace/name`."""
         return f"{self.namespace}/{self.name}"

@@ -27,8 +27,8 @@ class CheckedPod(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 CheckedPods = Callable[[PodQuery, str], Sequence[CheckedPod] | None]
-"""The pods of a query on a node; None until they are known."""
+"""A function that returns the pods on a node that match a query, or None if they have not been listed yet."""
 
 
 def no_checked_pods(_query: PodQuery, _node: str) -> None:
-    """For a reader that does not list pods: `pod` checks keep their stored result."""
+    """A `CheckedPods` function for callers that do not list pods. `pod` checks then keep their stored result."""

@@ -1,17 +1,20 @@
-"""The pod lists and watches that are needed to defer busy nodes (WRK-7, WRK-8)."""
+"""The pod lists and watches that the operator needs in order to defer nodes with protected pods (WRK-7, WRK-8)."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Deferrals:
-    """The nodes whose pods must be `listed` or `watched`, and the start of the `oldest` hold."""
+    """The nodes whose pods must be `listed` or `watched`. `oldest` is when the longest-deferred node began to wait."""
 
     listed: frozenset[str] = frozenset()
     watched: frozenset[str] = frozenset()
     oldest: float | None = None
     is_incomplete: bool = False
-    """The pods of a deferred node are not known yet, as after a restart. It may be free, and then goes first."""
+    """The pods of a deferred node are not known yet, for example after the operator restarts.
+
+    That node may have no protected pods left, in which case it should start before the other nodes.
+    """
 
     def __or__(self, other: "Deferrals") -> "Deferrals":
         return Deferrals(

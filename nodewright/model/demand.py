@@ -1,4 +1,7 @@
-"""The demand of NodeWrights that share the budget of a MaintenancePolicy (BUD-8, BUD-9)."""
+"""Describes which nodes each NodeWright wants to start, so that all can share a MaintenancePolicy's budget.
+
+A NodeWright's list of such requests is its `Demand` (BUD-8, BUD-9).
+"""
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
@@ -12,18 +15,21 @@ from nodewright.model.reason import Code
 
 
 class Place(NamedTuple):
-    """A policy that selects a node, and the node's domain in it. The domain is empty without a topology."""
+    """A MaintenancePolicy that selects a node, and the node's domain.
+
+    The domain is "" if the policy has no topology.
+    """
 
     policy: str
     domain: str
 
 
 Site = tuple[Place, ...]
-"""All places of a node, by policy name."""
+"""One `Place` for each MaintenancePolicy that selects a node, sorted by policy name."""
 
 
 class Need(NamedTuple):
-    """The nodes and domains of a group that count against one policy."""
+    """The nodes and domains that a `Group` would add to the usage of one MaintenancePolicy."""
 
     policy: str
     nodes: frozenset[str]
@@ -31,7 +37,10 @@ class Need(NamedTuple):
 
 
 class Group(msgspec.Struct, frozen=True, eq=False):
-    """Nodes that wait for admission, by preference. Unless they start `together`, they have one site."""
+    """Nodes that wait for their MaintenancePolicies to let them start, with the preferred node first.
+
+    Unless the nodes must start `together`, they all have the same policies and domains (the same `Site`).
+    """
 
     nodes: tuple[str, ...]
     needs: tuple[Need, ...] = ()
@@ -39,7 +48,7 @@ class Group(msgspec.Struct, frozen=True, eq=False):
 
 
 class Precedence(IntEnum):
-    """The order in which free capacity is assigned. Ties are broken by priority and name."""
+    """The order in which requests get a policy's free budget. The NodeWright's priority and name break ties."""
 
     REST_OF_DOMAIN = 0
     GOES_ON = 1
@@ -47,13 +56,13 @@ class Precedence(IntEnum):
 
 
 class Want(NamedTuple):
-    """Groups that a NodeWright would admit in this order, until it has `most` nodes."""
+    """A NodeWright's request to start nodes: it would take them from `groups`, in order, up to `most` nodes."""
 
     precedence: Precedence
     groups: tuple[Group, ...]
     most: int
     after: frozenset[str] = frozenset()
-    """The nodes of the batch in progress. The demand applies only after their claims have ended."""
+    """The nodes of the batch in progress. The request applies only once these nodes no longer have a `Claim`."""
 
 
 Demand = tuple[Want, ...]
@@ -61,22 +70,25 @@ Demand = tuple[Want, ...]
 
 @dataclass(frozen=True, slots=True)
 class Rivals:
-    """The leader's in-memory data about claims and demands. A caller that plans only once does not need it."""
+    """What the leader keeps in memory about the NodeWrights that compete for the budgets of MaintenancePolicies.
+
+    A caller that plans only once does not need this data.
+    """
 
     pending: AbstractSet[str] = frozenset()
-    """Nodes with a claim that is planned, is being written, or may have been stored without a response."""
+    """Nodes whose `Claim` on a budget is planned, is being written, or may have been stored without a response."""
     demands: Mapping[str, Demand] = field(default_factory=dict)
-    """Each NodeWright's demand, as of its last plan."""
+    """The nodes that each NodeWright wanted to start in its last plan."""
     unheard: AbstractSet[str] = frozenset()
-    """The NodeWrights that this leader has not planned yet."""
+    """The NodeWrights that this process has not yet reconciled since it became the leader."""
 
 
 class Shortage(NamedTuple):
-    """Why a policy admits no more nodes of a NodeWright (BUD-12)."""
+    """Why a MaintenancePolicy does not let a NodeWright start any more nodes (BUD-12)."""
 
     code: Code
     message: str
     idle_since: float | None = None
-    """When a node that uses the budget was last known to be in progress; None while one is."""
+    """When any of the nodes that use up the budget was last in progress. None if any of them is in progress now."""
     is_permanent: bool = False
-    """Only a change of the policy or the NodeWright ends it."""
+    """The shortage ends only when the MaintenancePolicy or the NodeWright is changed."""

@@ -20,7 +20,7 @@ class Phase(StrEnum):
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """A check that does not pass. With `unknown` it could not be evaluated, which proves nothing (HLT-6)."""
+    """A health check that does not pass. If `unknown` is set, the check could not be evaluated at all (HLT-6)."""
 
     check: str
     message: str
@@ -32,7 +32,7 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
 
 class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
-    """The annotation. Times are RFC 3339; an empty one means that the timer is not running."""
+    """The content of the `health_<cr>` annotation. Times are RFC 3339, or empty if that timer is not running."""
 
     revision: str
     phase: Phase
@@ -45,9 +45,12 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     rebooted: str = ""
     """When the last reboot was requested. Checks ignore older reports (HLT-3)."""
     unverified: bool = False
-    """In `changing`: an earlier change has not passed its checks, so the node must not be released (WIN-4)."""
+    """Set in phase `changing` if the node's previous change has not passed its health checks yet.
+
+    Such a node must not be returned to service (WIN-4).
+    """
     failure: Failure | None = None
-    """The check that does not pass now, or that failed the node."""
+    """The check that is not passing now, or the check that caused the node to fail."""
 
     @property
     def is_checked(self) -> bool:
@@ -70,7 +73,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
         return f"health check {failure.check} failed{' during the soak' if failure.in_soak else ''}: {failure.message}"
 
     def entering(self, phase: Phase, *, since: str = "", failure: Failure | None = None) -> "NodeHealth":
-        """The state at the start of a phase. The baseline stays until the node passes."""
+        """Return the health state at the start of `phase`. The `baseline` is kept in every phase except `passed`."""
         if phase is Phase.PASSED:
             return NodeHealth(self.revision, phase, since=since)
         return NodeHealth(self.revision, phase, self.baseline, since, rebooted=self.rebooted, failure=failure)
@@ -80,7 +83,7 @@ _decoder = msgspec.json.Decoder(NodeHealth)
 
 
 def parse(text: str | None) -> NodeHealth | None:
-    """The state in the annotation's text; None if it is absent or unreadable."""
+    """Parse the annotation's text. Return None if it is absent or unreadable."""
     if text is None:
         return None
     try:
@@ -90,10 +93,10 @@ def parse(text: str | None) -> NodeHealth | None:
 
 
 def dump(state: NodeHealth) -> str:
-    """The annotation's text."""
+    """Encode the health state as the annotation's text."""
     return msgspec.json.encode(state).decode()
 
 
 def health_of(cr: str, node: Node) -> NodeHealth | None:
-    """The NodeWright's health state as stored on the node."""
+    """Return the node's health state for the NodeWright named `cr`, or None if it is absent or unreadable."""
     return parse(node.metadata.annotations.get(keys.health_key(cr)))

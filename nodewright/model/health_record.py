@@ -1,6 +1,6 @@
-"""The failures and batch counts of a revision, which must survive the deletion of nodes (HLT-7a, HLT-9).
+"""Records the failed nodes and batch counts of a revision (HLT-7a, HLT-9).
 
-It is stored in a ConfigMap that the NodeWright owns.
+The record must survive the deletion of nodes, so it is stored in a ConfigMap that the NodeWright owns.
 """
 
 from typing import Final
@@ -14,38 +14,41 @@ FILE: Final = "record.json"
 
 
 class FailedNode(msgspec.Struct, frozen=True, gc=False):
-    """A node that has failed and not recovered. `number` counts the revision's failures from 1."""
+    """A node that has failed and not recovered. `number` is 1 for the revision's first failure, 2 for the next, etc."""
 
     name: str
     number: int
 
 
 class Batches(msgspec.Struct, frozen=True, gc=False):
-    """The number of a compartment's batches that have changed nodes, and the last one's rollout and batch number."""
+    """Counts a compartment's batches that changed nodes. `last` is the rollout and batch number of the latest one."""
 
     count: int = 0
     last: tuple[int, int] = (0, 0)
 
 
 class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """The record of one revision."""
+    """The failed nodes, batch counts and pending approval of one revision."""
 
     revision: str
     failed: dict[str, FailedNode] = {}
-    """By the Node's UID."""
+    """The nodes that have failed and not recovered, by Node UID."""
     failures: int = 0
-    """The number of failures so far, including nodes that have recovered or that `resume` dropped."""
+    """The number of failures so far, including those of nodes that have recovered or that `resume` cleared."""
     resumed: str = ""
-    """The last `resume` that was applied. It drops only the failures of nodes that were gone at that time."""
+    """The last `resume` that was applied. A resume clears only the failures of nodes that no longer existed then."""
     batches: dict[str, Batches] = {}
-    """By compartment; only with `approveAfter`."""
+    """The batch counts, by compartment. They are recorded only if `approveAfter` is set."""
     halted: bool = False
     approval: int = 0
     """The batch whose approval is pending, or 0."""
 
 
 def stored_record(cr: CR, objects: Objects) -> HealthRecord | None:
-    """The NodeWright's record, of any revision; None if it is absent, unreadable or another object's."""
+    """Return the NodeWright's stored record, whichever revision it describes.
+
+    Return None if the ConfigMap is absent, unreadable or owned by another object.
+    """
     configmap = objects.configmap(keys.health_configmap_name(cr.name))
     if configmap is None or any(owner.uid != cr.meta.uid for owner in configmap.metadata.owner_references):
         return None
@@ -61,7 +64,7 @@ def parse(text: str) -> HealthRecord | None:
 
 
 def dump(record: HealthRecord) -> str:
-    """The ConfigMap's text."""
+    """Encode the record as the text that the ConfigMap stores."""
     return msgspec.json.encode(record, order="sorted").decode()
 
 

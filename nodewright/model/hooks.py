@@ -17,14 +17,17 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HookCall:
-    """One request to a hook. Equal calls share a response and an `id`."""
+    """One request to a hook. Calls that compare equal share one response and send the same request `id`."""
 
     hook: Hook
     revision: str
     node: str = ""
-    """Empty for `BeforeBatch`."""
+    """The node's name. It is empty for a `BeforeBatch` hook."""
     occasion: str = ""
-    """Distinguishes otherwise equal calls: the batch for `BeforeBatch`, the start of the checks for `Health`."""
+    """Distinguishes calls that are otherwise equal.
+
+    For `BeforeBatch` it identifies the batch. For `Health` it is the time at which the checks started.
+    """
     batch: int = field(default=0, compare=False)
     compartment: str = field(default="", compare=False)
 

@@ -19,8 +19,9 @@ T = TypeVar("T")
 class Changes(NamedTuple):
     """The changes since a position in the journal.
 
-    `nodes` and `metadata` are the added or changed Nodes and metadata ConfigMaps, in their current state. `labels` are
-    the node labels of the Jobs and pods, of any CR, that were added, changed or deleted; "" stands for a missing label.
+    `nodes` and `metadata` are the added or changed Nodes and metadata ConfigMaps, in their current state. `labels` has
+    the value of the `…/node` label of every Job and pod that was added, changed or deleted, for any NodeWright. A
+    missing label appears as "".
     """
 
     nodes: Sequence[Node]
@@ -29,7 +30,10 @@ class Changes(NamedTuple):
 
 
 class Journal:
-    """Keeps each object's latest change, so it is no larger than the cluster. `position` rises with every change."""
+    """A log of the latest change of each object. `position` increases with every change.
+
+    Older changes of an object are dropped, so the log never has more entries than the cluster has objects.
+    """
 
     def __init__(self) -> None:
         self.position = 0
@@ -39,7 +43,7 @@ class Journal:
         self._labels: dict[str, tuple[int, str]] = {}
 
     def since(self, position: int) -> Changes | None:
-        """Return the changes after that position, or None if the journal was reset, as after a node's deletion."""
+        """Return the changes after `position`, or None if the journal has been reset since that position."""
         if position < self._beginning:
             return None
         return Changes(_after(self._nodes, position), _after(self._metadata, position), _after(self._labels, position))

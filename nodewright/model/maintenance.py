@@ -12,17 +12,20 @@ from nodewright.api.shape import Fault, parse_leniently
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Maintenance:
-    """One parsed MaintenancePolicy. `spec` is None if it has `faults`; it then admits nothing (BUD-13)."""
+    """One parsed MaintenancePolicy.
+
+    If it has validation errors (`faults`), `spec` is None and no node may start (BUD-13).
+    """
 
     name: str
     spec: MaintenancePolicySpec | None
     selector: LabelSelector
-    """Selects every node if the policy's own selector is invalid."""
+    """The policy's node selector, or a selector for all nodes if the policy's selector is invalid."""
     calendar: Calendar
     """For an invalid policy, this has only the freezes that can be parsed."""
     faults: tuple[Fault, ...] = ()
     created: str = ""
-    """Its creation time. A node that joined a batch before then counts as claimed (BUD-2)."""
+    """The policy's creation time. A node that joined a batch before then is treated as already admitted (BUD-2)."""
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Whether the policy applies to a node with these labels."""

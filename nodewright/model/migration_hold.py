@@ -8,18 +8,18 @@ from nodewright.model.reason import Reason
 
 @dataclass(frozen=True, slots=True)
 class MigrationHold:
-    """What a reconcile may not do."""
+    """What a reconcile may not do while the migration is in progress."""
 
     held: Reason | None = None
-    """Why no node is selected for a batch."""
+    """If set, no node may be selected for a batch, and this is the reason."""
     stopped: bool = False
-    """Nodes in progress do not start their next stage either."""
+    """If true, nodes that are already in progress may not start their next stage."""
     untouched: Reason | None = None
-    """Why nothing is written to any node, not even its Status."""
+    """If set, nothing may be written to any node, not even its status annotation, and this is the reason."""
     followed: bool = False
-    """The spec still follows a Skyhook."""
+    """The NodeWright's spec is still mirrored from a Skyhook."""
     others: frozenset[str] = frozenset()
-    """Nodes that the old operator prepared and that are not taken over yet. Nothing is written to them."""
+    """Nodes that the old operator prepared and that this operator has not adopted yet. Nothing is written to them."""
 
 
 NO_MIGRATION_HOLD: Final = MigrationHold()

@@ -23,7 +23,7 @@ class EventType(StrEnum):
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
-    """An event on the node (`node` set) or on the CR (OBS-6a)."""
+    """An event on the node (`node` set) or on the NodeWright (OBS-6a)."""
 
     type: EventType
     reason: str
@@ -31,21 +31,21 @@ class Event(msgspec.Struct, frozen=True, gc=False):
     note: str
     node: str | None = None
     series: str | None = None
-    """Events with the same object, reason and `series` form one series, with the first note.
+    """Events with the same object, reason and `series` are merged into one event series, which keeps the first note.
 
-    None groups them by note.
+    If `series` is None, only events with the same note are merged.
     """
 
 
 class NodePatch(msgspec.Struct, frozen=True, gc=False):
-    """One merged change of NodeWright's keys on a node (CON-11).
+    """All changes that one reconcile makes to a Node's annotations, labels, cordon and taints (CON-11).
 
-    `annotations` and `labels` map a key to its new value; None removes it. The executor sends a JSON patch that tests
-    the node's UID and the old value of each key.
+    `annotations` and `labels` map a key to its new value; None removes the key. The executor sends a JSON patch that
+    tests the node's UID and the old value of each key.
 
-    `unschedulable` sets the cordon and tests its old value. False also tests the resourceVersion, so that an uncordon
-    cannot race another CR's cordon. `add_taint` and `remove_taints` change only these taints; a taint is removed by
-    index, with a test of its value.
+    `unschedulable` sets or clears the cordon, and the patch tests the old value. An uncordon also tests the
+    resourceVersion, so that it cannot race with another NodeWright's cordon. `add_taint` and `remove_taints` leave all
+    other taints unchanged. A taint is removed by index, with a test of its value.
     """
 
     annotations: Mapping[str, str | None] = msgspec.field(default_factory=dict)
@@ -56,7 +56,7 @@ class NodePatch(msgspec.Struct, frozen=True, gc=False):
 
 
 class NodeCondition(msgspec.Struct, frozen=True, gc=False):
-    """A node condition of ours to write; `status` None removes it."""
+    """A Node condition that the operator writes. A `status` of None removes the condition."""
 
     type: str
     status: str | None
@@ -95,7 +95,7 @@ class JobCreate(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class JobMark:
-    """Mark a finished Job as recorded and set its TTL, in one write (JOB-3)."""
+    """Annotate a finished Job to show that its result is in node state, and set its TTL in the same write (JOB-3)."""
 
     job: Job
     ttl_seconds: int
@@ -113,7 +113,8 @@ class JobSuspend:
 class JobNudge:
     """Write the time `at` (RFC 3339) into the annotation `key` of a Job.
 
-    That makes the Job controller look at a Job without a pod again (JOB-9b), or records a reboot's deadline (SAF-5).
+    The write either prompts the Job controller to reconcile a Job that has no pod (JOB-9b), or records the deadline of
+    a reboot (SAF-5).
     """
 
     job: Job
@@ -135,14 +136,17 @@ class JobDelete:
 
 @dataclass(frozen=True, slots=True)
 class PodDelete:
-    """Delete a failed pod that is not kept (JOB-7), by UID, never with force."""
+    """Delete a failed stage pod that the operator does not need to keep (JOB-7). Deletes by UID, never with force."""
 
     pod: Pod
 
 
 @dataclass(frozen=True, slots=True)
 class JobVerdict:
-    """Fail an interrupt Job that has used up its restarts (INT-13b): set `restart-limit-exceeded`, then its status."""
+    """Fail an interrupt Job that has used up its restarts (INT-13b).
+
+    The executor first sets the annotation `restart-limit-exceeded`, and then the Job's status.
+    """
 
     job: Job
     restarts: int
@@ -205,8 +209,8 @@ class Urgency(IntEnum):
 class NodePlan(msgspec.Struct, frozen=True, gc=False):
     """Everything that one reconcile does for one node, in the order of `steps`.
 
-    `pick` is the node's batch assignment after the patch; it holds the node's slot while the writes are in progress.
-    `events` are emitted after the patch is stored.
+    `pick` is the batch assignment that the node will have after the patch. It keeps the node counted in its batch while
+    the writes are in progress. `events` are emitted after the patch is stored.
     """
 
     node: Node
@@ -224,11 +228,11 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     events: tuple[Event, ...] = ()
     pick: Pick | None = None
     begun: bool = True
-    """The node was in progress for the CR before this reconcile."""
+    """The node was already in progress for this NodeWright before this reconcile."""
 
     @property
     def urgency(self) -> Urgency:
-        """The plan's rank among the node plans of a reconcile."""
+        """How early this node's writes are sent, compared with those of the other nodes in the reconcile."""
         definite = self.pick is not None and (self.pick.over or bool(self.pick.outcome))
         if self.patch is not None and (definite or self.patch.unschedulable is False):
             return Urgency.GIVES_BACK
@@ -239,7 +243,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def changes_jobs(self) -> bool:
-        """Whether it writes to Jobs that exist, or to their pods."""
+        """Whether the plan writes to existing Jobs or to their pods."""
         return bool(self.suspends or self.marks or self.verdicts or self.nudges or self.job_deletes or self.pod_deletes)
 
     @property

@@ -49,14 +49,15 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
 
     @property
     def begun(self) -> bool:
-        """Whether a stage has started, as opposed to being only due (LIF-12)."""
+        """Whether a stage has started. False while the entry is waiting to start its first stage (LIF-12)."""
         return not (self.stage in (Stage.APPLY, Stage.UPGRADE) and self.state is State.IN_PROGRESS and not self.run)
 
     @property
     def may_be_installed(self) -> bool:
-        """Whether the host may have part of the package: a stage started, or the entry was reset (CHG-9, RTR-6).
+        """Whether the host may have part of the package (CHG-9, RTR-6).
 
-        An entry that has never started has no generation.
+        That is so if a stage has started, or if the entry was reset after an earlier run. A reset entry has a
+        `generation` above 0, unlike an entry that has never started.
         """
         return self.begun or self.generation > 0
 
@@ -106,7 +107,7 @@ _plain = msgspec.json.Decoder()
 
 
 def parse(text: str | None) -> NodeState | Malformed:
-    """Node state from the annotation's text; absent means nothing is installed."""
+    """Parse the annotation's text into node state. An absent annotation means that nothing is installed."""
     if text is None:
         return _EMPTY
     try:
@@ -177,7 +178,7 @@ def _malformed(message: str) -> Malformed:
 
 
 def _is_shallow(value: object, deepest: int) -> bool:
-    """Whether the value is nested no deeper than that; decoded values only."""
+    """Whether a decoded JSON value is nested at most `deepest` levels deep."""
     below = value.values() if isinstance(value, dict) else value if isinstance(value, list) else None
     return below is None or (deepest > 0 and all(_is_shallow(each, deepest - 1) for each in below))
 
@@ -244,7 +245,7 @@ def to_fields(entry: Entry) -> dict[str, object]:
 
 
 def keep_progress(entry: Entry) -> msgspec.Raw:
-    """Save the entry's progress, in case its uninstall is cancelled before it starts (CHG-9)."""
+    """Encode the entry's progress, so that it can be restored if an uninstall is cancelled before it starts (CHG-9)."""
     fields = to_fields(entry)
     return msgspec.Raw(msgspec.json.encode({name: fields[name] for name in _PROGRESS if name in fields}))
 

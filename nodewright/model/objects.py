@@ -13,9 +13,9 @@ from nodewright.api import keys
 from nodewright.model.texts import LONGEST, shared, shared_map, shorten
 
 KUBELET_CONDITIONS = frozenset({"Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"})
-"""Node conditions of Kubernetes itself. No health check needs their heartbeats."""
+"""The Node conditions that Kubernetes itself sets. No health check needs their heartbeat times."""
 _SURELY_SHORT = LONGEST // 4
-"""A text with at most this many characters fits, because a character has at most four bytes."""
+"""A text of this many characters never exceeds `LONGEST` bytes, because a character has at most four bytes."""
 
 
 def _keep_short(each: msgspec.Struct, *fields: str) -> None:
@@ -33,7 +33,7 @@ def _share(each: msgspec.Struct, *fields: str) -> None:
 
 
 class OwnerReference(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """An owner reference, used for garbage collection and claims (CON-13)."""
+    """An owner reference. It serves garbage collection and shows which object a Job or pod belongs to (CON-13)."""
 
     api_version: str = ""
     kind: str = ""
@@ -81,7 +81,7 @@ class Condition(msgspec.Struct, frozen=True, rename="camel", gc=False):
     message: str = ""
     last_transition_time: str | None = None
     last_heartbeat_time: str | None = None
-    """Kept only where a health check may need it (see `Node`); elsewhere every heartbeat would be a change."""
+    """Kept only if a health check may need it (see `Node`). Otherwise every heartbeat would count as a Node change."""
 
     def __post_init__(self) -> None:
         if len(self.reason) + len(self.message) > _SURELY_SHORT:
@@ -120,7 +120,7 @@ class NodeStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 @lru_cache(maxsize=256)
 def _first_allocatable(*amounts: tuple[str, str]) -> dict[str, str]:
-    """One map for all nodes of the same shape. It must not be changed."""
+    """Return one shared map for all nodes with the same allocatable amounts. Do not modify the map."""
     return shared_map(dict(amounts))
 
 
@@ -140,7 +140,7 @@ class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
                 msgspec.structs.force_setattr(condition, "last_heartbeat_time", None)
 
     def _needs_heartbeat(self, type_: str) -> bool:
-        """Whether a health check may ask if the condition was reported after a reboot (HLT-3)."""
+        """Whether a health check may need to compare the condition's heartbeat with the time of a reboot (HLT-3)."""
         if type_ in KUBELET_CONDITIONS or type_.startswith(keys.PREFIX):
             return False
         annotations = self.metadata.annotations.items()
@@ -183,7 +183,7 @@ class ContainerTerminated(msgspec.Struct, frozen=True, rename="camel", gc=False)
 
 
 class ContainerState(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """Exactly one of the three is set."""
+    """The state of a container. Exactly one of `waiting`, `running` and `terminated` is set."""
 
     waiting: ContainerWaiting | None = None
     running: ContainerRunning | None = None
@@ -212,7 +212,7 @@ class PodSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class PodStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """A pod as the kubelet reports it; a pod it never acknowledged has no start time."""
+    """A pod's status as the kubelet reports it. `start_time` is None if the kubelet never acknowledged the pod."""
 
     phase: str = ""
     reason: str = ""
@@ -228,7 +228,7 @@ class PodStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class Pod(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """A pod of one of our Jobs."""
+    """A pod of a Job that the operator created."""
 
     metadata: ObjectMeta
     spec: PodSpec = PodSpec()
@@ -302,27 +302,27 @@ class WorkloadPod(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
     @property
     def key(self) -> str:
-        """`namespace/name`."""
+        """The pod's `namespace/name`."""
         return f"{self.metadata.namespace}/{self.metadata.name}"
 
     @property
     def finished(self) -> bool:
-        """Whether its phase is Succeeded or Failed."""
+        """Whether the pod's phase is Succeeded or Failed."""
         return self.status.phase in ("Succeeded", "Failed")
 
     @property
     def ready(self) -> bool:
-        """Whether its condition Ready is True."""
+        """Whether the pod's Ready condition is True."""
         return any(each.type == "Ready" and each.status == "True" for each in self.status.conditions)
 
     @property
     def controller(self) -> OwnerReference | None:
-        """The owner that manages it."""
+        """The owner reference of the pod's controller, or None."""
         return next((owner for owner in self.metadata.owner_references if owner.controller), None)
 
     @property
     def claims(self) -> tuple[str, ...]:
-        """The PersistentVolumeClaims that it mounts, as `namespace/name`."""
+        """The PersistentVolumeClaims that the pod mounts, as `namespace/name`."""
         meta, volumes = self.metadata, self.spec.volumes
         named = (source.claim_name for each in volumes if (source := each.persistent_volume_claim) is not None)
         ephemeral = (f"{meta.name}-{each.name}" for each in volumes if each.ephemeral is not None)
@@ -351,14 +351,14 @@ class JobStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """A stage of a package on a node (JOB-1)."""
+    """A Job that runs one stage of a package on a node (JOB-1)."""
 
     metadata: ObjectMeta
     spec: JobSpec = JobSpec()
     status: JobStatus = JobStatus()
 
     def condition(self, type_: str) -> Condition | None:
-        """The condition of that type if its status is True."""
+        """Return the Job's condition of this type if its status is True, otherwise None."""
         for condition in self.status.conditions:
             if condition.type == type_ and condition.status == "True":
                 return condition
@@ -366,7 +366,7 @@ class Job(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
     @property
     def marked(self) -> bool:
-        """Whether it carries the annotation that says its outcome is in node state (JOB-3)."""
+        """Whether the Job is annotated to show that its result has been recorded in node state (JOB-3)."""
         return self.metadata.annotations.get(keys.STATE_RECORDED) == "true"
 
     @property
@@ -420,8 +420,8 @@ def owner_uid(metadata: ObjectMeta) -> str:
 def nodewright_uid(job: "Job") -> str:
     """Return the UID of the NodeWright that created the Job, or the empty string.
 
-    `kubectl delete --cascade=orphan` removes the owner while the deletion still needs the Job. The UID then comes from
-    the resource ID (CON-15).
+    `kubectl delete --cascade=orphan` removes the Job's owner reference, although the NodeWright's cleanup still needs
+    the Job. In that case the UID comes from the Job's resource ID annotation (CON-15).
     """
     meta = job.metadata
     return (

@@ -18,7 +18,7 @@ _REFUSALS: Final = frozenset({Code.JOB_REFUSED, Code.JOB_NAME_TAKEN, Code.WRITE_
 
 
 class Mode(StrEnum):
-    """Whether the user has paused or disabled the CR (ROL-18)."""
+    """Whether the user has paused or disabled the NodeWright (ROL-18)."""
 
     RUN = "run"
     PAUSED = "paused"
@@ -26,7 +26,7 @@ class Mode(StrEnum):
 
 
 class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
-    """The result for one node: its writes, entries and Status, why it is waiting, and its next deadline."""
+    """A reconcile's result for one node: its writes, entries and status, why it waits, and its next deadline."""
 
     plan: NodePlan
     entries: NodeState
@@ -34,7 +34,7 @@ class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
     reason: Reason | None
     wake_at: float | None
     watches_pods: bool = False
-    """The node is drained, or will be: its pods have to be known."""
+    """The operator must watch the node's pods, because the node is being drained or will be."""
     refused: tuple[Reason, ...] = ()
     """The reasons why Jobs were not created for the node, independent of `reason` (JOB-15a)."""
     stands_still: bool = False
@@ -42,15 +42,15 @@ class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
 
     @cached_property
     def shown(self) -> dict[str, dict[str, object]]:
-        """The entries as the status shows them. The result is cached, so do not modify it."""
+        """The node's entries in the form of `status.nodeState`. The result is cached, so do not modify it."""
         return node_state.to_plain(self.entries)
 
 
 class NodeOutcomes(dict[str, NodeOutcome]):
-    """Outcomes by node name, with running counts. Change it only with `put` and `remove`.
+    """A dict of each node's `NodeOutcome`, with totals kept up to date. Change it only with `put` and `remove`.
 
-    `statuses` and `reasons` count nodes and may contain zeros. `refused` are the nodes for which the API server rejects
-    a Job or a write.
+    `statuses` and `reasons` count the nodes with each status and reason code; a count may be 0. `refused` has the nodes
+    for which the API server rejects a Job or a write.
     """
 
     def __init__(self, outcomes: Mapping[str, NodeOutcome] | None = None) -> None:
@@ -69,7 +69,7 @@ class NodeOutcomes(dict[str, NodeOutcome]):
         self._count(name, +1)
 
     def remove(self, name: str) -> None:
-        """Take a node out."""
+        """Remove a node's outcome."""
         self._count(name, -1)
         del self[name]
 

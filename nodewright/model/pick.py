@@ -1,8 +1,8 @@
-"""A pick: a node's batch assignment, stored in its `pick_<cr>` annotation (ROL-13).
+"""A node's batch assignment (a `Pick`), stored in the node's `pick_<cr>` annotation (ROL-13).
 
 The JSON keys are `rollout`, `batch`, `compartment`, `order` and `time`. `completed: true` is added when the node is
-complete. `outcome` ("erroring" or "blocked") is set while the node has ended without completing, so that a later
-reconcile knows that it is waiting to continue (ROL-10a).
+complete. `outcome` is "erroring" or "blocked" if the node stopped without completing. It tells a later reconcile that
+the node is waiting to continue (ROL-10a).
 """
 
 from typing import Final, TypeGuard
@@ -13,17 +13,17 @@ DEFAULT_COMPARTMENT = "__default__"
 
 
 class Claim(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """A node's admission to disruptive work by its MaintenancePolicies (BUD-2)."""
+    """Records that a node's MaintenancePolicies allowed it to be disrupted, so it counts against them (BUD-2)."""
 
     domains: dict[str, str]
-    """The node's topology labels at the time of admission. A label may vanish while a driver is replaced."""
+    """The node's topology labels when it was admitted. They are saved because a driver change can remove a label."""
     time: str = ""
     group: int = 0
-    """How many nodes were admitted together with it, itself included (BUD-7)."""
+    """The number of nodes that were admitted together, including this node (BUD-7)."""
 
 
 class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """A node's place in a batch. `time` is RFC 3339, UTC."""
+    """A node's assignment to a batch. `time` is when the node was selected, in RFC 3339 and UTC."""
 
     rollout: int
     batch: int
@@ -35,9 +35,12 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     new: bool = False
     """The node had never served workloads when it was selected (SAF-3a)."""
     returned: bool = False
-    """The node is leaving its batch and starts nothing. The pick is removed when its Jobs have ended (WIN-4)."""
+    """The node is leaving its batch and starts no new stage. The assignment is removed once its Jobs end (WIN-4)."""
     parked: bool = False
-    """The node waited for protected pods when its window closed, and keeps its cordon until the next one (WIN-4)."""
+    """The node was waiting for protected pods when its maintenance window closed.
+
+    It stays cordoned until the next window (WIN-4).
+    """
 
     claim: Claim | None = None
 
@@ -53,7 +56,7 @@ _decoder = msgspec.json.Decoder(Pick)
 
 
 def parse(text: str | None) -> Pick | None:
-    """Parse the annotation. Invalid text or numbers give None (LIF-1), so the node is assigned again (ROL-13)."""
+    """Parse the annotation. Return None if it is invalid, so that the node is assigned again (LIF-1, ROL-13)."""
     if text is None:
         return None
     try:
@@ -70,15 +73,18 @@ def is_possible(number: object) -> TypeGuard[int]:
 
 
 def after(number: int) -> int:
-    """Return the next number, capped at the largest valid one, so that an edited rollout cannot stall (ROL-12)."""
+    """Return `number + 1`, capped at the largest valid number.
+
+    The cap keeps a hand-edited number from stalling the rollout (ROL-12).
+    """
     return min(number + 1, _LIMIT - 1)
 
 
 def completed(pick: Pick) -> Pick:
-    """Return the pick marked as completed, without its outcome and claim (ROL-13)."""
+    """Return a copy of the batch assignment with `completed` set, and `outcome` and `claim` cleared (ROL-13)."""
     return msgspec.structs.replace(pick, completed=True, outcome="", claim=None)
 
 
 def dump(pick: Pick) -> str:
-    """The annotation's text."""
+    """Encode the batch assignment as the annotation's text."""
     return msgspec.json.encode(pick).decode()

@@ -20,7 +20,7 @@ _decoder = msgspec.json.Decoder(PullResult)
 
 @lru_cache(maxsize=1024)
 def parse(text: str | None) -> PullResult | None:
-    """The result in the annotation's text. Malformed text reads as none, so the images are pulled again."""
+    """Parse the annotation's text. Return None if it is absent or malformed, so that the images are pulled again."""
     if text is None:
         return None
     try:
@@ -31,5 +31,5 @@ def parse(text: str | None) -> PullResult | None:
 
 
 def dump(result: PullResult) -> str:
-    """The annotation's text."""
+    """Encode the result as the annotation's text."""
     return msgspec.json.encode(result).decode()

@@ -1,4 +1,4 @@
-"""The reasons why a node, a package or a CR is waiting.
+"""The reasons why a node, a package or a NodeWright is waiting.
 
 Every waiting node has a `Reason`. The status, conditions, events, logs and `explain` all show it.
 """
@@ -9,11 +9,11 @@ from typing import Final
 import msgspec
 
 NEXT_PASS: Final = "the operator reconciles again"
-"""The `release` of a wait that ends by itself, once the operator's writes are stored."""
+"""The "Unblocks when" text for a wait that ends by itself once the operator's writes are stored."""
 
 
 class Code(StrEnum):
-    """The closed set of causes that hold a node, a package or a CR."""
+    """Every cause for which a node, a package or a NodeWright can be waiting."""
 
     BATCH_FULL = "BatchFull"  # ROL-10: the batch is full
     ROLLOUT_STOPPED = "RolloutStopped"  # ROL-11: failureThreshold
@@ -59,7 +59,7 @@ class Code(StrEnum):
     INVALID_SPEC = "InvalidSpec"
     CONFIG_REFUSED = "ConfigMapRefused"  # CHG-5a
     CONFIG_TAKEN = "ConfigMapTaken"  # CON-16a
-    CONFIG_LEAVING = "ConfigMapTerminating"  # CHG-13: of an earlier CR of that name
+    CONFIG_LEAVING = "ConfigMapTerminating"  # CHG-13: of an earlier NodeWright of that name
     CONFIG_HELD = "ConfigHeld"  # CHG-1
     JOB_NAME_TAKEN = "JobNameTaken"  # JOB-9
     JOB_TERMINATING = "JobTerminating"  # JOB-8
@@ -87,10 +87,10 @@ class Reason(msgspec.Struct, frozen=True, gc=False):
     text: str
     release: str = ""
     since: float | None = None
-    """In seconds since the epoch."""
+    """When the wait began, in seconds since the epoch."""
     stage: str = ""
-    """The stage that is held, if known."""
+    """The stage that is waiting, if known."""
     command: str = ""
-    """What a user types to end the wait or to learn more. Without it, `explain` chooses a command by the code."""
+    """A command that ends the wait or shows more about it. If empty, `explain` chooses a command based on `code`."""
     until: float | None = None
-    """When the wait ends by the calendar, in seconds since the epoch."""
+    """When the wait is scheduled to end, in seconds since the epoch."""

@@ -12,7 +12,7 @@ from nodewright.model.objects import ObjectMeta, WorkloadPod
 
 
 class BudgetRequirement(msgspec.Struct, frozen=True, gc=False):
-    """A match expression of a budget's selector."""
+    """A match expression in the selector of a PodDisruptionBudget."""
 
     key: str = ""
     operator: str = ""
@@ -20,26 +20,26 @@ class BudgetRequirement(msgspec.Struct, frozen=True, gc=False):
 
 
 class BudgetSelector(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The selector of a budget. An empty one selects every pod of the namespace."""
+    """The selector of a PodDisruptionBudget. An empty selector selects every pod of the namespace."""
 
     match_labels: dict[str, str] = {}
     match_expressions: tuple[BudgetRequirement, ...] = ()
 
     def parsed(self) -> LabelSelector:
-        """The same selector as the API's model, which matches labels and builds queries."""
+        """Convert the selector to a `LabelSelector`, which can match labels and build queries."""
         requirements = (Requirement(key=e.key, operator=e.operator, values=e.values) for e in self.match_expressions)
         return LabelSelector.model_construct(match_labels=self.match_labels, match_expressions=tuple(requirements))
 
 
 class BudgetSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """Which pods a budget covers. Without a selector it covers none."""
+    """Which pods a PodDisruptionBudget covers. Without a selector, it covers no pods."""
 
     selector: BudgetSelector | None = None
     unhealthy_pod_eviction_policy: str = ""
 
 
 class BudgetStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """What the disruption controller last calculated."""
+    """The status of a PodDisruptionBudget, as the disruption controller last calculated it."""
 
     observed_generation: int = 0
     disruptions_allowed: int = 0
@@ -57,17 +57,17 @@ class DisruptionBudget(msgspec.Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class BudgetView:
-    """A budget with its compiled selector, and the number of its healthy pods on each node."""
+    """A PodDisruptionBudget with its compiled selector, and the number of its healthy pods on each node."""
 
     budget: DisruptionBudget
     selector: LabelSelector
     healthy: Mapping[str, int]
     is_unreadable: bool = False
-    """It stands for all budgets of a namespace that cannot be listed, and allows nothing."""
+    """The namespace's PodDisruptionBudgets cannot be listed. This view replaces them and allows no disruption."""
 
     @staticmethod
     def unreadable(namespace: str) -> "BudgetView":
-        """The stand-in for the budgets of a namespace that cannot be listed."""
+        """Return the placeholder for a namespace whose PodDisruptionBudgets cannot be listed."""
         return BudgetView(DisruptionBudget(ObjectMeta(namespace=namespace)), LabelSelector(), {}, is_unreadable=True)
 
     def covers(self, pod: WorkloadPod) -> bool:
@@ -85,16 +85,19 @@ UNNAMED_VOLUME: Final = "?"
 
 
 class RebootInputs(Protocol):
-    """Looks up data for a node that is being drained. The first call may only start the lookup."""
+    """Looks up data for a node that is being drained. A first call may just start the lookup and return None."""
 
     def budgets(self, node: str, pods: Collection[WorkloadPod]) -> Collection[BudgetView] | None:
-        """The budgets that cover any of these pods of the node; None until they are known."""
+        """Return the PodDisruptionBudgets that cover any of these pods, or None if they are not known yet."""
 
     def rebooting(self) -> Collection[str]:
         """The nodes whose reboot has begun and is not over, for any NodeWright."""
 
     def volumes(self, node: str, claims: Collection[str]) -> Mapping[str, str] | None:
-        """By claim, its name in `status.volumesInUse`; None until known. Claims that attach nothing are left out."""
+        """Map each PersistentVolumeClaim to its volume's name in the Node's `status.volumesInUse`.
+
+        Claims without an attached volume are left out. Return None if the names are not known yet.
+        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,4 +124,4 @@ class ListedReboots:
 
 
 NO_REBOOT_INPUTS: Final[RebootInputs] = ListedReboots()
-"""A cluster without budgets and volumes."""
+"""The inputs for a cluster that has no PodDisruptionBudgets and no volumes."""

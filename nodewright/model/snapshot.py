@@ -1,7 +1,8 @@
 """The input of one reconcile: references into the stores, without copies or API calls.
 
-The operator builds a `Snapshot` for each reconcile, and the engine turns it into a `Plan`. Nodes, CRs and tuples of
-Jobs and pods keep their identity until they change. The engine caches per-node results by that identity.
+The operator builds a `Snapshot` for each reconcile, and the engine turns it into a `Plan`. A Node, a NodeWright, or a
+tuple of Jobs or pods stays the same Python object until it changes. The engine uses that object identity to cache its
+results for each node.
 """
 
 from collections.abc import Collection, Container, Mapping
@@ -40,7 +41,7 @@ class CR:
 
     @property
     def name(self) -> str:
-        """The CR's name."""
+        """The NodeWright's name."""
         return self.meta.name
 
 
@@ -54,12 +55,16 @@ class Policy:
 
 
 ALREADY_EXISTS: Final = "AlreadyExists"
-"""The `reason` of an `Answer` when another object has the name."""
+"""The `reason` of an `Answer` when a create failed because an object with that name already exists."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The last error of a write: the API server's message, the time in epoch seconds, and the consecutive count."""
+    """The latest error of a failing write.
+
+    `text` is the API server's message, `at` is the time in seconds since the epoch, and `count` is the number of
+    consecutive failures.
+    """
 
     text: str
     at: float
@@ -70,7 +75,7 @@ class Answer:
 
     @property
     def lasts(self) -> bool:
-        """Whether the write has been failing for about a minute, given the retry delays of its kind."""
+        """Whether the write has been failing for about a minute, estimated from the number of failures."""
         return self.count >= (8 if self.passing else 4)
 
 
@@ -103,37 +108,40 @@ class PlanSettings:
 
 
 class Objects(Protocol):
-    """Object lookups for a reconcile, by the labels of CON-14 and regardless of owner. Unchanged results are reused."""
+    """Looks up the Jobs, pods and ConfigMaps that a reconcile needs, by their labels and regardless of owner (CON-14).
+
+    `cr` is a NodeWright's name. A result that has not changed is returned as the same object.
+    """
 
     def jobs_on(self, cr: str, node: str) -> tuple[Job, ...]:
-        """The Jobs with a CR's name label on a node, by the node's label value."""
+        """Return the Jobs of a NodeWright on one node. `node` is the value of the Jobs' node label."""
 
     def jobs_of(self, cr: str) -> tuple[Job, ...]:
-        """All Jobs with a CR's name label."""
+        """Return all Jobs that are labelled with the NodeWright's name."""
 
     def jobs_at(self, node: str) -> tuple[Job, ...]:
-        """All Jobs on a node, by its label value, whichever the CR."""
+        """Return the Jobs of all NodeWrights on one node. `node` is the value of the Jobs' node label."""
 
     def pods_on(self, cr: str, node: str) -> tuple[Pod, ...]:
-        """The stage pods with a CR's name label on a node, by the node's label value."""
+        """Return the stage pods of a NodeWright on one node. `node` is the value of the pods' node label."""
 
     def pull_jobs(self, cr: str) -> tuple[Job, ...]:
-        """The pull Jobs with a CR's name label (WRK-2). `jobs_on` and `jobs_at` leave them out."""
+        """Return a NodeWright's image pull Jobs (WRK-2). `jobs_on` and `jobs_at` leave them out."""
 
     def pull_pods(self, cr: str) -> tuple[Pod, ...]:
-        """The pods of those Jobs. `pods_on` leaves them out."""
+        """Return the pods of a NodeWright's image pull Jobs. `pods_on` leaves them out."""
 
     def configmaps_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The package ConfigMaps with a CR's name label."""
+        """Return the package ConfigMaps that are labelled with the NodeWright's name."""
 
     def metadata_of(self, cr: str) -> tuple[ConfigMap, ...]:
-        """The node metadata ConfigMaps with a CR's name label."""
+        """Return the node metadata ConfigMaps that are labelled with the NodeWright's name."""
 
     def configmap(self, name: str) -> ConfigMap | None:
-        """The ConfigMap of that name, of either kind."""
+        """Return the package or node metadata ConfigMap with this name, or None."""
 
     def workload_pods(self, node: str) -> tuple[WorkloadPod, ...] | None:
-        """All pods of a node that is drained; None until they are known."""
+        """Return all pods on a node that is being drained, or None if they have not been listed yet."""
 
     def protected_pods(self, selector: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Running pods that match the label selector, by node; None until they are known."""
@@ -145,12 +153,13 @@ class Snapshot:
 
     - `crs`: every NodeWright, including `cr`. `objects` looks up all other objects.
     - `evicted`: the UIDs of pods whose eviction was just accepted.
-    - `busy`: the nodes with writes still in progress, and their future picks. They hold their slot and are not planned.
+    - `busy`: the nodes with writes still in progress, each with the batch assignment that it will have afterwards.
+      These nodes still count in their batch, but this reconcile plans nothing for them.
     - `refused`: the last error of each recently rejected write.
     - `unproven`: by Job name, the consecutive failures that the package did not cause (JOB-6).
-    - `given`: by rollout, the lowest order number not yet assigned. It covers nodes that were deleted before the status
-      was stored (ROL-14).
-    - `gate`: the restrictions of the migration from the old operator.
+    - `given`: for each rollout, the lowest order number not yet assigned. This prevents reusing the number of a node
+      that was deleted before the status was stored (ROL-14).
+    - `gate`: what this reconcile may not do during the migration from the old operator.
     - `traceparent`: the reconcile's span, for stage pods to continue (OBS-4); None outside a sampled trace.
     - `journal`: all changes of nodes, Jobs, stage pods and metadata ConfigMaps up to this snapshot.
     """
@@ -171,19 +180,19 @@ class Snapshot:
     reboots: RebootInputs = NO_REBOOT_INPUTS
     """What a drain reads before a reboot (SAF-12, SAF-14)."""
     maintenance: tuple[Maintenance, ...] = ()
-    """The MaintenancePolicies, by name."""
+    """The MaintenancePolicies, sorted by name."""
     rivals: Rivals = field(default_factory=Rivals)
     listed_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """For each node whose pods were listed, the pods that an annotation protects, as `namespace/name` (WRK-7)."""
+    """The `namespace/name` of the pods annotated `non-interruptible`, for each node whose pods were listed (WRK-7)."""
     checked_pods: CheckedPods = no_checked_pods
     hooks: HookReplies | None = None
-    """The responses of the NodeWright's hooks. None means that hooks are not called and count as allowing (HOK-8)."""
+    """The responses of the NodeWright's hooks. If None, no hook is called and every call counts as allowed (HOK-8)."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-        """The running pods that match the CR's `podNonInterruptLabels`, by node (INT-4); None until they are known."""
+        """Return the running pods that match `podNonInterruptLabels`, by node, or None if not listed yet (INT-4)."""
         return self.objects.protected_pods(protected_selector(self.cr))
 
 
 def protected_selector(cr: CR) -> str:
-    """The CR's `podNonInterruptLabels` as a label selector; empty protects no pod (INT-4)."""
+    """Return the NodeWright's `podNonInterruptLabels` as a selector string. An empty string protects no pod (INT-4)."""
     return cr.spec.pod_non_interrupt_labels.query() if cr.spec is not None else ""

@@ -5,7 +5,7 @@ from functools import lru_cache
 from typing import Final
 
 LONGEST: Final = 1024
-"""The maximum UTF-8 bytes kept of a message from a kubelet or a server."""
+"""The maximum length, in UTF-8 bytes, that is kept of a message from a kubelet or a server."""
 _MARK: Final = "…"
 _LONGEST_SHARED: Final = 256
 
@@ -21,12 +21,12 @@ def shorten(text: str, limit: int = LONGEST) -> str:
 
 
 def shared(text: str) -> str:
-    """Return a recently seen equal string, if the text is short. Unlike `sys.intern`, the cache is bounded."""
+    """Deduplicate a short string by returning an equal one from a cache. Unlike `sys.intern`, the cache is bounded."""
     return _first_seen(text) if len(text) <= _LONGEST_SHARED else text
 
 
 def shared_map(texts: Mapping[str, str]) -> dict[str, str]:
-    """An equal map with `shared` keys and values."""
+    """Return a copy of the map whose keys and values are deduplicated with `shared`."""
     return {shared(key): shared(value) for key, value in texts.items()}
 
 

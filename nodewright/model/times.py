@@ -1,4 +1,4 @@
-"""Times as Kubernetes writes them."""
+"""Formats times as Kubernetes writes them."""
 
 from datetime import UTC, datetime
 from typing import Final

@@ -1,4 +1,7 @@
-"""Identifies a write by kind, name and verb. The executor paces retries by it, and the engine looks up rejections."""
+"""A key that identifies a write by kind, name and verb.
+
+The executor uses the key to delay retries, and the engine uses it to look up whether the write was rejected.
+"""
 
 from enum import StrEnum
 from typing import NamedTuple
@@ -14,12 +17,12 @@ class Verb(StrEnum):
     ATTEMPT = "attempt"
     """A create or update that got no response. It is retried and does not count as a rejection."""
     DELETE = "delete"
-    """Tracked separately, because a rejected delete does not imply that writes are rejected."""
+    """A delete. It is tracked separately, because the API server may reject deletes and still accept other writes."""
     EVICT = "evict"
 
 
 class WriteKey(NamedTuple):
-    """One write. `name` is that of the object, `namespace/name` for pods of others."""
+    """Identifies one write. `name` is the object's name, or `namespace/name` for a workload pod."""
 
     kind: str
     name: str
@@ -31,21 +34,24 @@ class WriteKey(NamedTuple):
 
 
 def node_key(name: str) -> WriteKey:
-    """A node's writes, all in one sequence."""
+    """Return the key that all writes for one node share."""
     return WriteKey("Node", name)
 
 
 def job_key(name: str) -> WriteKey:
-    """The creation of a Job."""
+    """Return the key for the creation of a Job."""
     return WriteKey("Job", name)
 
 
 def configmap_key(name: str) -> WriteKey:
-    """The creation or update of a ConfigMap."""
+    """Return the key for the creation or update of a ConfigMap."""
     return WriteKey("ConfigMap", name)
 
 
 def eviction_key(pod: WorkloadPod, *, delete: bool) -> WriteKey:
-    """The eviction or deletion of a pod. They are separate keys, because one can be rejected alone (INT-6)."""
+    """Return the key for evicting or deleting a pod.
+
+    The keys differ, as only one of the two may be rejected (INT-6).
+    """
     verb = Verb.DELETE if delete else Verb.EVICT
     return WriteKey("Pod", f"{pod.metadata.namespace}/{pod.metadata.name}", verb)

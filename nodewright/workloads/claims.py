@@ -1,7 +1,7 @@
-"""The ownership of created objects: the owner reference, and the claim of a Job or pod (CON-13, CON-14).
+"""Identifies what a Job or pod belongs to, and builds the owner reference of created objects (CON-13, CON-14).
 
-A name alone proves nothing. A Job belongs to a node state entry only if its owner, labels and run token match (LIF-12a,
-JOB-9).
+A matching name is not enough: a Job belongs to a node state entry only if its owner, labels and run token also match
+(LIF-12a, JOB-9).
 """
 
 from typing import Any
@@ -15,11 +15,11 @@ from nodewright.model.snapshot import CR
 
 
 class Claim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The stage that a Job or its pod belongs to. Absent strings are empty.
+    """The NodeWright, package, stage and node that a Job or its pod belongs to. Missing strings are empty.
 
-    `package` and `node` are label values; compare them with `package_label` and `node_label`. `owner_uid` is the CR's
-    UID for a Job, and the Job's for a pod. `unproven` counts consecutive failures that the package did not cause
-    (JOB-6). `marked` means that the outcome is recorded in node state (JOB-3).
+    `package` and `node` are label values; compare them with `package_label` and `node_label`. `owner_uid` is the
+    NodeWright's UID for a Job, and the Job's for a pod. `unproven` counts consecutive failures that the package did not
+    cause (JOB-6). `marked` means that the outcome is recorded in node state (JOB-3).
     """
 
     cr: str
@@ -45,7 +45,7 @@ def node_label(node: str) -> str:
 
 
 def claim_of(claimant: Job | Pod) -> Claim | None:
-    """Return the claim, or None if the object lacks the labels."""
+    """Read what a Job or pod belongs to from its labels and annotations. Return None if a required label is missing."""
     meta: ObjectMeta = claimant.metadata
     labels, annotations = meta.labels, meta.annotations
     cr, node, package = labels.get(keys.LABEL_NAME), labels.get(keys.LABEL_NODE), labels.get(keys.LABEL_PACKAGE)
@@ -67,9 +67,10 @@ def claim_of(claimant: Job | Pod) -> Claim | None:
 
 
 def owner_reference(cr: CR) -> dict[str, Any]:
-    """Return the owner reference for every object created for the CR.
+    """Return the owner reference for every object created for the NodeWright.
 
-    `blockOwnerDeletion` is false, so that a foreground deletion of the CR keeps what its uninstall needs (JOB-1).
+    `blockOwnerDeletion` is false, so that a foreground deletion of the NodeWright keeps the objects that are needed to
+    uninstall its packages (JOB-1).
     """
     return {
         "apiVersion": keys.API_VERSION,

@@ -1,7 +1,7 @@
 """The ConfigMaps that stage pods mount: a package's configuration and the node's metadata (CON-16).
 
-Bodies are deterministic, so comparing `data` shows whether a write is needed. The node's metadata omits the
-per-NodeWright keys, which change with every stage and do not concern packages.
+Bodies are deterministic, so comparing `data` shows whether a write is needed. The node's metadata omits the labels and
+annotations that track each NodeWright's progress. They change with every stage, and packages do not need them.
 """
 
 import hashlib
@@ -46,12 +46,12 @@ def package_configmap(cr: CR, name: str, package: Package, settings: PlanSetting
 
 
 def config_digest(data: Mapping[str, str]) -> str:
-    """The digest of a package's configuration as entries of node state carry it (CON-10); empty without one."""
+    """Return the digest of a package's configuration, as stored in node state (CON-10), or "" if `data` is empty."""
     return hashlib.sha256(_encode(data)).hexdigest()[:_CONFIG_DIGEST_LENGTH] if data else ""
 
 
 def node_metadata(cr: CR, node: Node, settings: PlanSettings) -> dict[str, Any]:
-    """The ConfigMap with the node's annotations and labels and the CR's packages."""
+    """The ConfigMap with the node's annotations and labels and the NodeWright's packages."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -77,7 +77,10 @@ def differs(current: ConfigMap, body: Mapping[str, Any]) -> bool:
 
 
 def _without_bookkeeping(items: Mapping[str, str]) -> str:
-    """Encode the items without per-CR keys. Node-wide keys (`autoTaint_…`, `runtimeRequiredCordon`) are kept."""
+    """Encode labels or annotations as JSON, without those that belong to a single NodeWright.
+
+    Keys that apply to the whole node (`autoTaint_…`, `runtimeRequiredCordon`) are kept.
+    """
     return _encode({key: value for key, value in items.items() if not key.startswith(keys.PER_CR_PREFIXES)}).decode()
 
 
@@ -114,5 +117,5 @@ def _interrupt(interrupt: Interrupt) -> dict[str, Any]:
 
 
 def image_tag(image: str) -> str:
-    """The tag of an image reference, empty without one; a colon before the last `/` is a registry's port."""
+    """Return the tag of an image reference, or "" if it has none. A colon before the last `/` starts a port."""
     return image.partition("@")[0].rpartition("/")[2].partition(":")[2]

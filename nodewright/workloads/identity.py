@@ -1,6 +1,7 @@
 """Caching by object identity, for parsed specs, which are immutable and expensive to hash.
 
-A spec can hold a mebibyte of configuration, so the caches do not keep it alive. Its results are freed with it.
+A spec can contain a mebibyte of configuration, so the caches do not keep specs alive. When a spec is freed, its cached
+results are freed too.
 """
 
 import weakref
@@ -12,13 +13,13 @@ T = TypeVar("T")
 R = TypeVar("R")
 Arguments = TypeVarTuple("Arguments")
 MOST_RESULTS: Final = 32
-"""Results that one function caches for one object; beyond that the oldest is evicted."""
+"""The maximum number of results that one function caches for one object. The oldest result is evicted first."""
 
 
 def cached_per_object(function: Callable[[T, *Arguments], R]) -> Callable[[T, *Arguments], R]:
     """Cache results for the lifetime of the first argument.
 
-    The other arguments must be hashable. Neither they nor the result may refer to the first.
+    The other arguments must be hashable. They and the result must not hold a reference to the first argument.
     """
     by_object: dict[int, dict[tuple[*Arguments], R]] = {}
 

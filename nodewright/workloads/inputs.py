@@ -42,7 +42,7 @@ def inputs_of(package: Package, settings: PlanSettings, tolerations: Sequence[To
 
 
 def dump(inputs: Inputs) -> str:
-    """The text of the `…/inputs` annotation."""
+    """Encode the hashes as the text of the `…/inputs` annotation."""
     return msgspec.json.encode(inputs).decode()
 
 
@@ -61,8 +61,8 @@ def matches(
 ) -> bool:
     """Whether a new Job would have the same inputs (JOB-10). A Job with unreadable hashes does not match.
 
-    The `agent` hash counts only for an unfinished Job that has not `begun`, so an operator upgrade neither kills a
-    running stage nor reruns a failed one.
+    The `agent` hash is compared only if the Job is unfinished and has not `begun`. An operator upgrade therefore
+    neither kills a running stage nor reruns a failed stage.
     """
     written, wanted = parse(job.metadata.annotations.get(keys.INPUTS)), inputs_of(package, settings, tolerations)
     if written is None or written.package != wanted.package:

@@ -1,7 +1,7 @@
 """Builds the Job of a node's interrupt (CON-13 to CON-15, CON-19, INT-13).
 
-Its pod restarts in place, and the Job has a deadline. It serves every package of the interrupt group, although its
-labels name only one.
+The Job has a deadline, and a failed container restarts within the same pod. One Job serves all packages that share the
+interrupt, although its labels name only one package.
 """
 
 import base64
@@ -50,7 +50,7 @@ _RESOURCES: Final = {
 
 
 def interrupt_data(interrupt: Interrupt) -> str:
-    """The interrupt as the agent takes it: base64 of its JSON (CON-19)."""
+    """Encode the interrupt as the agent's argument: JSON in base64 (CON-19)."""
     text = msgspec.json.encode({"type": _AGENT_TYPES[interrupt.type], "services": list(interrupt.services)})
     return base64.b64encode(text).decode()
 
@@ -74,9 +74,10 @@ def interrupt_job(
 ) -> dict[str, Any]:
     """Return the Job of `stage` (`interrupt` or `uninstall-interrupt`) on the node.
 
-    `package` and `entry` are those whose interrupt won (INT-10). `latest` is the group's most recently started entry
-    (default: `entry`). It determines the resource ID, by which the agent distinguishes this interrupt from an earlier,
-    aborted one (CON-20, AGT-5). `reruns` are the rerun IDs of all entries in the group (SAF-8).
+    Several packages can share one interrupt. `package` and `entry` belong to the package whose interrupt was chosen
+    (INT-10). `latest` is the most recently started of the packages' entries (default: `entry`). It determines the
+    resource ID, which lets the agent distinguish this interrupt from an earlier, aborted one (CON-20, AGT-5). `reruns`
+    are the rerun IDs of all those entries (SAF-8).
     """
     labels = job_labels(cr, package_label(package_name, entry.version), stage, node)
     inputs = dump(inputs_of(package, settings, tolerations_of(cr)))
@@ -137,10 +138,11 @@ def interrupt_job(
 
 
 def _containers(interrupt: Interrupt) -> dict[str, Interrupt]:
-    """What each init container runs.
+    """Return the interrupt that each init container runs, by container name.
 
-    Other agents ignore the services of a `restartAllServices`, and an image's name does not show which agent it is. So
-    a second container always asks for them; our agent finds them already restarted (SAF-9).
+    Other agent implementations ignore the `services` of a `restartAllServices` interrupt, and an image's name does not
+    show which agent it contains. So a second container always requests a restart of those services. This project's
+    agent sees that they were already restarted (SAF-9).
     """
     if interrupt.type is not InterruptType.RESTART_ALL_SERVICES or not interrupt.services:
         return {CONTAINER: interrupt}

@@ -1,7 +1,7 @@
 """Builds the Job of a package stage (CON-13 to CON-25, JOB-1).
 
 A rollout creates thousands of Jobs, so the parts that do not depend on the node are built once per package and stage
-and shared. Do not modify a body.
+and then shared. Do not modify a returned Job.
 """
 
 import hashlib
@@ -73,12 +73,12 @@ def stage_job(
 ) -> dict[str, Any]:
     """Return the Job that runs the entry's stage on the node. Interrupt stages use `interrupt_job`.
 
-    The version is the entry's, because an uninstall keeps it after the spec has changed. The copy directory and the
-    resource ID use the entry's generation (CON-20); the labels use the CR's.
+    The Job uses the entry's version, because an uninstall still runs that version after the spec has changed. The copy
+    directory and the resource ID use the entry's generation (CON-20). The labels use the NodeWright's generation.
 
     `order` is the node's position in the rollout. `unproven` counts consecutive failures that the package did not cause
-    (JOB-6). `traceparent` is the trace to join, or None. `mounted` are the ConfigMap keys of an entry whose version
-    differs from the spec's; the default is the spec's keys.
+    (JOB-6). `traceparent` is the trace to join, or None. `mounted` are the ConfigMap keys to mount if the entry's
+    version differs from the spec's. By default, the spec's keys are mounted.
     """
     template = _template(
         package, Same(tolerations_of(cr)), cr.name, cr.meta.uid, package_name, entry.version, entry.stage,
@@ -170,7 +170,7 @@ def start_annotations(cr: CR, inputs: str, node: Node, unproven: int, traceparen
 
 
 def tolerations_of(cr: CR) -> Sequence[Toleration]:
-    """Return the CR's additional tolerations."""
+    """Return the NodeWright's additional tolerations."""
     return cr.spec.additional_tolerations if cr.spec else ()
 
 
@@ -183,7 +183,7 @@ def start_env(order: int, traceparent: str | None) -> list[Mapping[str, Any]]:
 
 
 def copy_dir(*, cr: str, uid: str, package: str, version: str, generation: int, settings: PlanSettings) -> str:
-    """Where on the host the package's files are; `generation` is the entry's (CON-20)."""
+    """Return the host directory that the package's files are copied to. `generation` comes from the entry (CON-20)."""
     return f"{settings.copy_dir_root}/{cr}/{package}-{version}-{uid}-{generation}"
 
 
@@ -309,9 +309,9 @@ def agent_env(
     settings: PlanSettings,
     reruns: Iterable[str] = (),
 ) -> tuple[Mapping[str, Any], ...]:
-    """Return the agent's environment variables that are the same for all nodes, the package's own first (CON-21).
+    """Return the agent's environment variables that are the same for all nodes. The package's `env` is first (CON-21).
 
-    `reruns` are the rerun IDs of the Job's entries. They change the resource ID (SAF-8).
+    `reruns` are the rerun IDs of the entries that the Job serves. They change the resource ID (SAF-8).
     """
     ids = "/".join(sorted(filter(None, reruns)))
     rerun = f"-r{hashlib.sha256(ids.encode()).hexdigest()[:8]}" if ids else ""
@@ -326,7 +326,10 @@ def agent_env(
 
 
 def image_of(package: Package, entry: Entry) -> tuple[str, str]:
-    """Return the repository and digest (or "") for an entry. One of another version uses those it recorded (SAF-10)."""
+    """Return the image repository and digest (or "") for an entry.
+
+    If the entry's version differs from the spec's, use the image that the entry recorded (SAF-10).
+    """
     if entry.version == package.version:
         return package.image, package.container_sha or ""
     return entry.image or package.image, entry.container_sha
@@ -335,7 +338,10 @@ def image_of(package: Package, entry: Entry) -> tuple[str, str]:
 def package_annotation(
     cr: str, name: str, package: Package, version: str, stage: Stage, source: tuple[str, str] | None = None
 ) -> str:
-    """Describe what a Job is for (CON-15). `source` is from `image_of`; the default is the spec's image."""
+    """Return the JSON annotation that names a Job's package, version, stage and image (CON-15).
+
+    `source` is a result of `image_of`. By default, the spec's image is used.
+    """
     repository, digest = source or (package.image, package.container_sha if version == package.version else "")
     described = {"name": name, "version": version, "skyhook": cr, "stage": stage.value, "image": repository}
     if digest:

@@ -13,7 +13,7 @@ from nodewright.workloads.jobs import job_body, tolerations_of
 from nodewright.workloads.tolerations import pod_tolerations
 
 Images = Mapping[str, str]
-"""Image references, each with the name of its package, or "" for an agent image."""
+"""Maps each image reference to the name of its package, or to "" for an agent image."""
 
 _TTL_SECONDS: Final = 600
 _NOBODY: Final = 65534
@@ -31,13 +31,13 @@ _CONTAINER: Final = {
 
 
 def pull_job_name(cr: str, node: Node, images: Images, failures: int) -> str:
-    """The name of one attempt. It differs by Node UID, set of images and number of earlier failures."""
+    """Return the Job name for one pull attempt. It depends on the Node's UID, the images and the failures so far."""
     about = hashlib.sha256(" ".join((node.metadata.uid, *sorted(images))).encode()).hexdigest()[:8]
     return keys.safe_name(keys.MAX_LABEL_VALUE, cr, keys.PULL_STAGE, node.name, about, str(failures))
 
 
 def pull_job(name: str, cr: CR, node: Node, images: Images, settings: PlanSettings) -> dict[str, Any]:
-    """The Job of one attempt, with a container for each image."""
+    """Return the Job for one attempt to pull the images, with one container for each image."""
     pod: dict[str, Any] = {
         "nodeName": node.name,
         "restartPolicy": "Never",

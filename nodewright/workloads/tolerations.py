@@ -1,7 +1,8 @@
-"""The tolerations of every created pod: defaults for the taints of a node in maintenance, then the user's (CON-24).
+"""Builds the tolerations of every pod that the operator creates (CON-24).
 
-Kubernetes uses the first toleration that matches a taint. A default that the user's toleration covers is therefore
-omitted, so that the user's `tolerationSeconds` applies.
+Default tolerations for the taints of a node in maintenance come first, followed by the user's tolerations. Kubernetes
+uses the first toleration that matches a taint. So if the user tolerates the same taint as a default does, the default
+is omitted and the user's `tolerationSeconds` applies.
 """
 
 from collections.abc import Sequence
@@ -14,11 +15,11 @@ UNSCHEDULABLE: Final = "node.kubernetes.io/unschedulable"
 NOT_READY: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE: Final = "node.kubernetes.io/unreachable"
 LEGACY_RUNTIME_REQUIRED: Final = ("skyhook.nvidia.com", "runtime-required", NO_SCHEDULE)
-"""Key, value and effect of the old operator's taint: tolerated, never applied (MIG-6)."""
+"""The key, value and effect of the old operator's taint. Pods tolerate it, but this operator never adds it (MIG-6)."""
 
 
 def pod_tolerations(additional: Sequence[Toleration], settings: PlanSettings) -> list[dict[str, Any]]:
-    """All tolerations of a package or interrupt pod, the user's last."""
+    """Return all tolerations of a package or interrupt pod: the defaults, followed by the user's `additional` ones."""
     runtime_required = (settings.taint_key, settings.taint_value, settings.taint_effect)
     taints = [runtime_required, *([LEGACY_RUNTIME_REQUIRED] if runtime_required != LEGACY_RUNTIME_REQUIRED else [])]
     defaults = _tolerate(UNSCHEDULABLE, EFFECTS, additional)
