@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Doubling:
-    """A delay of `first` seconds after one failure, doubled after each further failure, up to `longest`."""
+    """A delay that starts at `first` seconds and doubles after each further failure, up to `longest` seconds."""
 
     first: float
     longest: float

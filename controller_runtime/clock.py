@@ -14,10 +14,13 @@ class Clock(Protocol):
     """A source of time."""
 
     def monotonic(self) -> float:
-        """Return seconds that never decrease and stop during a suspend. Only differences are meaningful."""
+        """Return a clock reading in seconds. Only the difference between two readings is meaningful.
+
+        The clock never goes backwards, and it stops while the machine is suspended.
+        """
 
     def boottime(self) -> float:
-        """Return seconds that never decrease and keep counting during a suspend (trap 26)."""
+        """Return a clock reading in seconds. Unlike `monotonic`, it includes time spent suspended (trap 26)."""
 
     def now(self) -> datetime:
         """Return the current time as an aware UTC datetime. It can jump, so do not measure durations with it."""
@@ -30,17 +33,17 @@ class SystemClock:
     """The machine's own clocks."""
 
     def monotonic(self) -> float:
-        """Seconds of CLOCK_MONOTONIC."""
+        """Return the reading of CLOCK_MONOTONIC, in seconds."""
         return time.monotonic()
 
     def boottime(self) -> float:
-        """Seconds of CLOCK_BOOTTIME."""
+        """Return the reading of CLOCK_BOOTTIME, in seconds."""
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def now(self) -> datetime:
-        """The time of day in UTC."""
+        """Return the current date and time in UTC."""
         return datetime.now(UTC)
 
     async def sleep(self, seconds: float) -> None:
-        """`asyncio.sleep`."""
+        """Wait for `seconds` with `asyncio.sleep`."""
         await asyncio.sleep(seconds)

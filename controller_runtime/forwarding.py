@@ -39,7 +39,7 @@ def forward(table: Mapping[str, str]) -> None:
 
 
 def _new_path(module: str) -> str | None:
-    """Return a module's new path, from its own row or its nearest package's; None if it has not moved."""
+    """Return a module's new import path, or None if neither the module nor a package that contains it has moved."""
     prefix = module
     while prefix and prefix not in _modules:
         prefix = prefix.rpartition(".")[0]
@@ -54,7 +54,10 @@ def _message(old: str, new: str) -> str:
 
 
 def _add_moved_names(module: ModuleType, rest: ModuleType | None = None) -> None:
-    """Make names that moved out of `module` resolve. If the module itself moved, `rest` is its replacement."""
+    """Keep the names that moved out of `module` accessible on it.
+
+    If the whole module moved, `rest` is the new module, which provides all other names.
+    """
 
     def look_up(name: str) -> Any:
         path = module.__name__
@@ -76,7 +79,7 @@ def _add_moved_names(module: ModuleType, rest: ModuleType | None = None) -> None
 
 
 class _MovedModule:
-    """Loads an old path. `new` is the spec of the module that it stands for."""
+    """The import loader for a module's old path. `new` is the spec of the module at its new path."""
 
     def __init__(self, new: ModuleSpec) -> None:
         self._new = new
@@ -95,7 +98,10 @@ class _MovedModule:
             sys.modules[old] = new
 
     def get_code(self, old: str) -> CodeType | None:
-        """The code for `python -m`. The warning comes from `__main__`, where Python shows it by default."""
+        """Return the new module's code for `python -m`, and warn that the module has moved.
+
+        The warning is attributed to `__main__`, because Python shows such warnings by default.
+        """
         message = _message(old, self._new.name).replace(".__main__", "")
         warnings.warn_explicit(message, DeprecationWarning, f"python -m {old}", 0, module="__main__")
         loader: Any = self._new.loader
@@ -104,7 +110,7 @@ class _MovedModule:
 
 
 class _ModuleWithMovedNames:
-    """Loads a module that has not moved with `loader`, and adds the names that moved out of it."""
+    """Wraps the `loader` of a module that has not moved, so that names that moved out of the module still resolve."""
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader

@@ -16,7 +16,7 @@ THRESHOLDS: Final = (10_000, 1, 2_000)
 """For `gc.set_threshold`: allocations per young collection, young collections per middle collection, and middle
 collections per full collection.
 
-The last matters only in a process that is never idle.
+The third value matters only in a process that is never idle.
 """
 LOOK_SECONDS: Final = 60.0
 IDLE_SHARE: Final = 0.05
@@ -24,7 +24,10 @@ IDLE_SHARE: Final = 0.05
 
 
 def settle_garbage_collector() -> None:
-    """Collect once, freeze the surviving objects, and set thresholds that keep later collections short."""
+    """Tune the garbage collector for short pauses.
+
+    Collect once, exclude the surviving objects from future collections with `gc.freeze`, and set `THRESHOLDS`.
+    """
     gc.collect()
     gc.freeze()
     gc.set_threshold(*THRESHOLDS)
@@ -32,9 +35,10 @@ def settle_garbage_collector() -> None:
 
 @contextmanager
 def collecting_when_idle() -> Iterator[None]:
-    """Run a full collection after an idle minute, if objects have reached the oldest generation since the last one.
+    """Run a full garbage collection whenever the process has been idle for a minute.
 
-    Requires a running event loop.
+    The collection is skipped if no objects have reached the oldest generation since the last full collection. This
+    context manager requires a running event loop.
     """
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle

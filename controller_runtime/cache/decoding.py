@@ -28,7 +28,7 @@ _METADATA = msgspec.json.Decoder(_OnlyMetadata)
 
 
 class ObjectDecoder(Generic[T]):
-    """Reads one kind of object."""
+    """Decodes the JSON of one kind of object into its struct type."""
 
     def __init__(self, type_: type[T]) -> None:
         self._decoder = msgspec.json.Decoder(type_)
@@ -58,7 +58,10 @@ class ObjectDecoder(Generic[T]):
             return self._nested_too_deep(raw, error)
 
     def _nested_too_deep(self, raw: bytes | msgspec.Raw, error: RecursionError) -> T | Undecodable:
-        """Retry with a truncated status, so that the object stays usable and its controller can fix it (LIF-1)."""
+        """Decode an object that is nested too deeply, by dropping the deepest values of its status.
+
+        The object then stays usable, so its controller can fix the status (LIF-1).
+        """
         members = dict(nesting.parts(raw))
         if "status" in members:
             members["status"] = nesting.shortened(members["status"])
@@ -83,7 +86,8 @@ class ObjectDecoder(Generic[T]):
 def same_but_version(type_: type[T]) -> Callable[[T, T], bool]:
     """Return a function that compares two objects of `type_`, ignoring `metadata.resourceVersion`.
 
-    A write that changes only undeclared fields, such as a node's heartbeat, leaves the objects equal.
+    A write that changes only fields that `type_` does not declare, such as a node's heartbeat, leaves the objects
+    equal.
     """
     body = _fields(type_, without="metadata")
     metadata = _fields(type(_metadata_of(type_)), without="resource_version")
@@ -95,7 +99,10 @@ def same_but_version(type_: type[T]) -> Callable[[T, T], bool]:
 
 
 def _fields(type_: type[Any], *, without: str) -> Callable[[Any], object]:
-    """Return a getter for the fields in reverse order, because the status comes last and differs most often."""
+    """Return a function that reads all fields of a struct except `without`, for comparing two structs.
+
+    The fields are in reverse order, because the status is declared last and differs most often.
+    """
     names = [field.name for field in reversed(msgspec.structs.fields(type_)) if field.name != without]
     return attrgetter(*names) if names else lambda _: None
 

@@ -66,20 +66,26 @@ class Informer(Generic[T]):
 
     @property
     def last_progress(self) -> float:
-        """When the server last sent anything, by the clock's `monotonic`; the start if it never did."""
+        """The monotonic time of the server's last message, or of the informer's creation if no message has arrived."""
         return self._reflector.last_progress if self._reflector is not None else self._started
 
     @property
     def quarantined(self) -> frozenset[str]:
-        """Keys whose newest version cannot be read; the store holds the last readable one, or none (trap 50)."""
+        """The keys of objects whose newest version cannot be decoded (trap 50).
+
+        The store keeps the last readable version of such an object, if there was one.
+        """
         return frozenset(self._sink.unreadable)
 
     async def wait_synced(self) -> None:
-        """Wait until a complete list is stored and every handler has been called for it (trap 47)."""
+        """Wait until the first complete list is stored and every handler has been called for its objects (trap 47)."""
         await self._sink.synced.wait()
 
     def forget(self) -> None:
-        """Empty the store and mark it unsynced, for a resource that is no longer served. Call it only outside `run`."""
+        """Empty the store and mark it unsynced, because the API server no longer serves the resource.
+
+        Do not call this method while `run` is running.
+        """
         self._sink.synced.clear()
         self._sink.unreadable = set()
         self.store.clear()
@@ -117,7 +123,10 @@ class Informer(Generic[T]):
 
 
 class _Sink(Generic[T]):
-    """The reflector's sink. It decodes objects, collects a new list separately, and updates the store."""
+    """Receives objects from the reflector, decodes them and updates the store.
+
+    The objects of a new list are kept outside the store until that list is complete.
+    """
 
     def __init__(self, store: Store[T], type_: type[T], counts: Counter[str]) -> None:
         self.synced = asyncio.Event()

@@ -1,7 +1,8 @@
-"""A dynamic set of informers, one per requested key, such as the pods of one node.
+"""A changing set of informers, one for each requested key. For example, each informer watches one node's pods.
 
-At most `limit` informers run concurrently. The other keys wait for a free slot, or take turns with keys that can be
-suspended. Dropping a key discards its store immediately and ends its watch. The caller supplies the task group.
+At most `limit` informers run concurrently. Further keys wait until an informer stops, or until one is suspended to let
+them run. When a key is no longer requested, its store is discarded immediately and its watch ends. The caller supplies
+the task group.
 """
 
 import itertools
@@ -21,9 +22,9 @@ from controller_runtime.cache.store import Store
 _logger = logging.getLogger(__name__)
 T = TypeVar("T", bound=KubeObject)
 TURN_SECONDS = 30.0
-"""While keys are waiting: the minimum time that a key keeps its slot, and the interval between rotations."""
+"""How often running informers are swapped for waiting ones, and the minimum time that a synced informer runs."""
 _SHARE_OF_A_TURN: Final = 5
-"""At most one in this many slots rotates per turn, because each costs a list and a watch."""
+"""Each swap suspends at most `limit` divided by this number of informers, because a start costs a list and a watch."""
 
 
 @dataclass(slots=True, eq=False)
@@ -37,8 +38,8 @@ class InformerSet(Generic[T]):
     """Runs an informer for each requested key, between `start` and `stop`.
 
     `make` builds a key's informer and subscribes its handlers. `synced` is called when a key's initial list is
-    complete. While other keys are waiting, `rests` decides whether a key's informer can be suspended until its next
-    turn. If it returns True, the key's store is discarded immediately.
+    complete. While other keys are waiting, `rests` decides whether a key's informer can be suspended to let a waiting
+    key run. If `rests` returns True, the key's store is discarded immediately.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class InformerSet(Generic[T]):
         self._running: dict[str, _Running[T]] = {}
 
     def start(self, group: TaskGroup) -> None:
-        """Watch in tasks of `group` from now on."""
+        """Start the informers as tasks of `group`. Informers for keys that are requested later run there too."""
         self._group = group
         self._fill()
 
@@ -74,7 +75,7 @@ class InformerSet(Generic[T]):
             self._end(key)
 
     def want(self, keys: Collection[str]) -> None:
-        """Watch exactly these keys. Keys beyond the limit wait for a slot, in order of arrival."""
+        """Watch exactly these keys. Keys beyond `limit` wait, and start in the order in which they were requested."""
         gone = [key for key in self._wanted if key not in keys]
         for key in gone:
             del self._wanted[key]
@@ -105,8 +106,10 @@ class InformerSet(Generic[T]):
             self._group.start_soon(self._watch, key, running, name=f"watch {key}")
 
     async def _take_turns(self) -> None:
-        """Rotate the slots until no key is waiting."""
-        _logger.info("%d watches are needed, but the limit is %d; they take turns", len(self._wanted), self._limit)
+        """Periodically suspend some running informers and start waiting ones, until no key is waiting."""
+        _logger.info(
+            "%d watches are needed, but only %d can run at a time; rotating them", len(self._wanted), self._limit
+        )
         try:
             while len(self._wanted) > len(self._running):
                 await anyio.sleep(TURN_SECONDS)

@@ -1,7 +1,7 @@
-"""Detects changes to shared objects: a check for tests and debugging (trap 38).
+"""Detects code that modifies cached objects, which all readers share (trap 38).
 
-Structs are frozen, but the dicts in them (labels, annotations) are not. Costs an encoding of every object at every
-change: not for production.
+Structs are frozen, but the dicts in them (labels, annotations) are not. Use this module only for tests and debugging,
+because it encodes an object at each change.
 """
 
 from typing import Generic, TypeVar
@@ -15,7 +15,7 @@ T = TypeVar("T", bound=KubeObject)
 
 
 class MutationDetector(Generic[T]):
-    """Records each object of a store as it arrived, from now on."""
+    """Keeps a copy of each object as it enters a store, so that `mutated` can find objects that were modified later."""
 
     def __init__(self, store: Store[T]) -> None:
         self._store = store

@@ -53,7 +53,7 @@ class Metadata(Protocol):
 
     @property
     def name(self) -> str:
-        """Its name."""
+        """The object's name."""
 
     @property
     def namespace(self) -> str:
@@ -61,7 +61,7 @@ class Metadata(Protocol):
 
     @property
     def uid(self) -> str:
-        """Its UID."""
+        """The object's UID."""
 
     @property
     def resource_version(self) -> str:
@@ -73,7 +73,7 @@ class Metadata(Protocol):
 
     @property
     def labels(self) -> Mapping[str, str]:
-        """Its labels."""
+        """The object's labels."""
 
     @property
     def key(self) -> str:
@@ -85,4 +85,4 @@ class KubeObject(Protocol):
 
     @property
     def metadata(self) -> Metadata:
-        """Name, UID, labels and the rest every object has."""
+        """The metadata that every object has, such as its name, UID and labels."""

@@ -46,15 +46,19 @@ class Definition(msgspec.Struct, frozen=True):
     status: _Status = _Status()
 
     def serves(self, version: str) -> bool:
-        """Whether the API server serves this version. It does so during a deletion too, until no object is left."""
+        """Whether the API server serves this version of the kind.
+
+        A CRD that is being deleted is still served until its last object is gone.
+        """
         established = any(each.type == "Established" and each.status == "True" for each in self.status.conditions or ())
         return established and any(each.name == version and each.served for each in self.spec.versions or ())
 
 
 class OptionalInformer(Generic[T]):
-    """Watches a CRD by name, and its objects while they are served. `informer.store` is empty otherwise.
+    """Watches the objects of a custom resource whenever its CRD is installed and served.
 
-    `tell` is called when the objects have been listed, and when they are no longer served.
+    At other times, `informer.store` is empty. `tell` is called when the objects have been listed, and when the kind is
+    no longer served.
     """
 
     def __init__(

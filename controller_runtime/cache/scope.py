@@ -1,8 +1,8 @@
 """Evaluates an informer's selectors against a single object.
 
 A write can move an object out of the informer's scope, or create one outside it. The watch then sends DELETED or
-nothing, so the store checks the scope before it accepts a response (trap 37). Field selectors other than name and
-namespace cannot be evaluated here and always match.
+nothing, so the store checks the scope before it accepts the response to a write (trap 37). Field selectors other than
+name and namespace cannot be evaluated here and always match.
 """
 
 import re
@@ -17,7 +17,7 @@ _EQUAL = re.compile(r"^(?P<key>[^=!\s]+)\s*(?P<how>==|=|!=)\s*(?P<value>[^=!\s]*
 
 
 def scope(namespace: str | None, label_selector: str | None, field_selector: str | None) -> Check | None:
-    """Return a check for these selectors, or None if they select everything.
+    """Return a function that tests metadata against the namespace and selectors, or None if they select everything.
 
     Raises:
         ValueError: a selector is invalid.
@@ -35,7 +35,7 @@ def scope(namespace: str | None, label_selector: str | None, field_selector: str
 
 
 def _split(selector: str) -> list[str]:
-    """The requirements of a selector; commas within parentheses separate values."""
+    """Split a selector into its requirements at commas, except for commas within parentheses."""
     return [part.strip() for part in re.split(r",(?![^(]*\))", selector) if part.strip()]
 
 

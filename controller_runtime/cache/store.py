@@ -42,11 +42,11 @@ class Index(Generic[T]):
         self._tuples: dict[str, tuple[T, ...]] = {}
 
     def values(self) -> Collection[str]:
-        """The values that have objects."""
+        """Return the index values that have at least one object."""
         return self._keys.keys()
 
     def bucket(self, value: str, objects: Mapping[str, T]) -> tuple[T, ...]:
-        """The objects of a value, sorted by key: the same tuple object until one of them changes."""
+        """Return the objects with this index value, sorted by key. The tuple is reused until its contents change."""
         found = self._tuples.get(value)
         if found is None:
             keys = self._keys.get(value)
@@ -78,7 +78,7 @@ class Index(Generic[T]):
             return frozenset(self._function(item))
         except Exception:
             # Objects are frozen, so the function fails again on removal and no stale entry remains.
-            _logger.exception("the index function failed for %s; it is not in this index", key)
+            _logger.exception("an index function failed for %s; the object is left out of that index", key)
             return frozenset()
 
 
@@ -111,15 +111,15 @@ class Store(Generic[T]):
     # --- reading --------------------------------------------------------------------------------------------
 
     def get(self, key: str) -> T | None:
-        """The object, or None."""
+        """Return the object with this key, or None if it is not stored."""
         return self._objects.get(key)
 
     def values(self) -> Collection[T]:
-        """All objects; a live view, do not keep it across an await."""
+        """Return a live view of all objects. Do not keep the view across an `await`."""
         return self._objects.values()
 
     def keys(self) -> KeysView[str]:
-        """All keys; a live view, do not keep it across an await."""
+        """Return a live view of all keys. Do not keep the view across an `await`."""
         return self._objects.keys()
 
     def __len__(self) -> int:
@@ -131,7 +131,8 @@ class Store(Generic[T]):
     def resource_version(self, key: str) -> str | None:
         """Return the newest known resourceVersion of this key, for use as a precondition.
 
-        It is newer than the stored object's own if only fields that the struct does not declare have changed.
+        The result can be newer than the version in the stored object. That happens when an update changed only fields
+        that the struct does not declare.
         """
         if key not in self._objects:
             return None
@@ -139,9 +140,10 @@ class Store(Generic[T]):
         return str(version) if version else self._objects[key].metadata.resource_version
 
     def version_of(self, item: T) -> str:
-        """Return the newest resourceVersion at which the object still equals `item`, for a write based on `item`.
+        """Return the resourceVersion to use as the precondition of a write that is based on `item`.
 
-        The version in `item` goes stale, without a notification, when a field that the struct does not declare changes.
+        This is the newest version at which the object still equals `item`. The version inside `item` can be older,
+        because the store ignores changes to fields that the struct does not declare.
         """
         key = item.metadata.key
         newest = self.resource_version(key) if self._objects.get(key) is item else None
@@ -154,7 +156,7 @@ class Store(Generic[T]):
             ValueError: the store already has objects, or an index of that name.
         """
         if self._objects or name in self._indexes:
-            raise ValueError(f"cannot add index {name!r} to {self.name}: it exists, or the store is not empty")
+            raise ValueError(f"cannot add index {name!r} to {self.name}: the name is taken, or the store is not empty")
         self._indexes[name] = Index(function)
 
     def by_index(self, name: str, value: str) -> tuple[T, ...]:
@@ -162,7 +164,7 @@ class Store(Generic[T]):
         return self._indexes[name].bucket(value, self._objects)
 
     def index_values(self, name: str) -> Collection[str]:
-        """The values of an index that have objects; a live view."""
+        """Return a live view of the values in this index that have at least one object."""
         return self._indexes[name].values()
 
     def subscribe(self, handler: Callable[[Change[T]], None]) -> None:
@@ -177,8 +179,8 @@ class Store(Generic[T]):
     def observe(self, raw: bytes) -> T:
         """Store the response to a write or a live read, if it is newer than the stored object.
 
-        Returns the decoded object, or the stored instance if they are equal. A response outside the store's scope
-        removes the object, as the watch will (trap 37).
+        Returns the decoded object, or the stored instance if they are equal. If the object no longer matches the
+        store's namespace and selectors, it is removed without waiting for the watch (trap 37).
 
         Raises:
             msgspec.DecodeError: the response does not match the store's type.
@@ -218,21 +220,21 @@ class Store(Generic[T]):
             self._notify(self._accept(key, item, version))
 
     def remove(self, key: str, uid: str, resource_version: str) -> None:
-        """Record that the object with this UID was deleted, or left the scope, at this version."""
+        """Record that the object with this UID was deleted, or stopped matching the selectors, at this version."""
         version = _number(resource_version)
         self._version = max(self._version, version)
         self._leave(key, uid, version)
 
     def touch(self, key: str, resource_version: str) -> None:
-        """Remember a newer version of a key whose object could not be read; the last readable one stays."""
+        """Record the newer resourceVersion of an object that cannot be decoded. Keep its last readable content."""
         if key in self._objects:
             self._versions[key] = max(self._versions.get(key, 0), _number(resource_version))
 
     def replace(self, items: Mapping[str, T], resource_version: str, *, unreadable: Collection[str] = ()) -> None:
-        """Atomically store a complete list (trap 7) and remove the objects that it lacks (traps 5, 6).
+        """Atomically store a complete list (trap 7) and remove the objects that are not in the list (traps 5, 6).
 
-        Responses newer than the list are kept. A list older than an earlier list or event means that the cluster was
-        restored from a backup, and then the list overrides everything.
+        An object is kept if `observe` has stored a version that is newer than the list. If the list is older than a
+        previous list or event, the cluster was restored from a backup. The list then replaces all stored objects.
         """
         version = _number(resource_version)
         if version < self._version:
@@ -311,7 +313,9 @@ class Store(Generic[T]):
                 try:
                     handler(change)
                 except Exception:
-                    _logger.exception("a handler of %s failed; continuing with the others", self.name)
+                    _logger.exception(
+                        "a change handler of the %s cache failed; calling the remaining handlers", self.name
+                    )
 
 
 def _number(resource_version: str) -> int:

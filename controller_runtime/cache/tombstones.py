@@ -1,18 +1,18 @@
-"""Remembers deleted UIDs for as long as a late response about them could arrive."""
+"""Remembers the UIDs of deleted objects, so that a late response cannot put such an object back into the cache."""
 
 from itertools import islice
 
 from controller_runtime.clock import Clock
 
 LIFETIME_SECONDS = 600.0
-"""Far longer than any request's deadline."""
+"""How long a deleted UID is remembered. This is far longer than any request's deadline."""
 
 
 class Tombstones:
     """Deleted UIDs with the version of their deletion.
 
-    An object can leave a watch's selector and return with the same UID, so later versions are accepted. If the version
-    of the deletion is unknown, every version of the UID is rejected.
+    An object can leave a watch's selector and return with the same UID, so versions newer than the deletion are
+    accepted. If the version of the deletion is unknown, every version of the UID is rejected.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -40,7 +40,7 @@ class Tombstones:
         return self._clock.monotonic() < until and (end is None or version <= end)
 
     def clear(self) -> None:
-        """Forget all."""
+        """Forget all deleted UIDs."""
         self._deleted.clear()
 
     def __len__(self) -> int:

@@ -45,7 +45,7 @@ class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Controller:
-    """Calls `reconcile` for each key that is due.
+    """Calls `reconcile` for each queued key. A key identifies an object, as `name` or `namespace/name`.
 
     - A key has one reconcile at a time. At most `concurrency` reconciles run in total (default 1).
     - `run` can be cancelled and called again, as when a standby gains, loses and regains the lease. Queued keys and
@@ -105,7 +105,9 @@ class Controller:
         priority: int = Priority.NORMAL,
         trigger: str | None = None,
     ) -> None:
-        """Enqueue the keys that `mapper` returns for the old and new object of each accepted change (trap 49).
+        """Reconcile the keys that `mapper` returns whenever an object in `store` changes.
+
+        `mapper` is called for both the old and the new version of the object (trap 49).
 
         `predicate` filters the changes. Objects already in the store count as added now. Keys get low priority until
         the store is synced. `trigger` is a low-cardinality name for this source in requests and spans.
@@ -127,7 +129,7 @@ class Controller:
         priority: int = Priority.NORMAL,
         trigger: str | None = None,
     ) -> None:
-        """Like `watches`, but map the whole change: enqueue the keys that `keys` returns, in that order."""
+        """Like `watches`, but the function `keys` receives the whole change. Its results are enqueued in order."""
 
         def on_change(seen: ChangeView[T]) -> None:
             change = seen if isinstance(seen, Change) else Change(seen.old, seen.new)
@@ -200,7 +202,7 @@ class Controller:
             self._metrics.stopped()
 
     async def _traced_pass(self, request: Request) -> None:
-        """Run one reconcile in a root span. The outcome is logged inside the span, so the log line refers to it."""
+        """Run one reconcile in a root span. Log the outcome inside the span, to link the log line to the trace."""
         loop = asyncio.get_running_loop()
         started = loop.time()
         with self._tracer.start_as_current_span(

@@ -16,10 +16,10 @@ class Result:
     requeue_after: float | None = None
     """Seconds until the key is reconciled again, for a known deadline. None waits for the next change.
 
-    An earlier add still takes effect. A value that is not finite raises ValueError.
+    A change before that time still triggers a reconcile. A value that is not finite raises ValueError.
     """
     error: Exception | None = None
-    """A partial failure. The key is retried with backoff, and `requeue_after` is ignored (trap 52)."""
+    """The error of a partly failed reconcile. The key is retried with backoff; `requeue_after` is ignored (trap 52)."""
 
     def __post_init__(self) -> None:
         if self.requeue_after is not None and not math.isfinite(self.requeue_after):
@@ -27,7 +27,7 @@ class Result:
 
 
 class TerminalError(Exception):
-    """Raise this from a reconcile function when a retry cannot help. The key waits for its next change."""
+    """Raise this from a reconcile function when a retry cannot help. Only a new change triggers another reconcile."""
 
 
 Reconcile = Callable[[Request], Awaitable[Result]]

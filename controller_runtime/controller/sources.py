@@ -12,7 +12,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class ChangeView(Protocol[T_co]):
-    """One change of a store: an add has no `old`, a delete no `new`, an update has both."""
+    """One change in a store. An add has no `old`, a delete has no `new`, and an update has both."""
 
     @property
     def old(self) -> T_co | None:
@@ -55,10 +55,11 @@ class _Owned(Protocol):
 
 
 def owner_key(kind: str, group: str, *, namespaced: bool = False) -> Callable[[_Owned], Iterable[str]]:
-    """Return a mapper from an object to the key of its controlling owner of this kind and API group, in any version.
+    """Return a function that maps an object to the key of its owner.
 
-    The key of a cluster-scoped owner (the default) is its name. The key of a namespaced owner includes the object's
-    namespace. Owners that are not marked as the controller are ignored.
+    Only an owner reference that is marked as the controller and has this kind and API group counts. Its API version is
+    ignored. The key of a cluster-scoped owner (the default) is its name. The key of a namespaced owner includes the
+    object's namespace.
     """
 
     def keys(obj: _Owned) -> Iterable[str]:
@@ -71,7 +72,7 @@ def owner_key(kind: str, group: str, *, namespaced: bool = False) -> Callable[[_
 
 
 def changed_by(projection: Callable[[T], Hashable]) -> Callable[[ChangeView[T]], bool]:
-    """Return a predicate that accepts adds, deletes, and updates that change `projection` of the object.
+    """Return a predicate that accepts adds, deletes, and updates that change the result of `projection(object)`.
 
     It also accepts an update that changes the UID or the deletion timestamp, so that no deletion is missed (trap 54).
     """

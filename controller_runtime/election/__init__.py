@@ -1,4 +1,4 @@
-"""Leader election: a Lease that is watched and renewed in its own thread, and a fence checked before each write."""
+"""Leader election. A separate thread watches and renews a Lease, and `Fence` blocks writes by a non-leader."""
 
 from controller_runtime.election.elector import LeaderElector
 from controller_runtime.election.fence import Fence, NotLeaderError

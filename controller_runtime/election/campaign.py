@@ -28,13 +28,13 @@ from controller_runtime.watch import WatchClient
 
 _logger = logging.getLogger(__name__)
 RELEASE_SECONDS = 4.0
-"""The timeout of a release. After it, the lease is left to expire."""
+"""The timeout for releasing the lease. If the release takes longer, the lease is left to expire."""
 LEAST_SECONDS = 0.001
-"""Less time than this counts as expired. Otherwise a rounding remainder could cause endless retries."""
+"""A deadline with less time left than this counts as passed. Otherwise rounding could cause endless retries."""
 
 
 class LeaseClient(WatchClient, Protocol):
-    """The client interface that an election uses. The client must not be fenced."""
+    """The client interface that an election uses. The client must have no `fence`, because non-leaders write too."""
 
     async def get(self, resource: Resource, name: str, *, namespace: str | None = None) -> bytes:
         """Read one object."""
@@ -60,9 +60,9 @@ class _Lease(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class Campaign:
-    """One candidate's view of one lease. `identity` must be unique to this process.
+    """Acquires, renews and releases one lease for one candidate. `identity` must be unique to this process.
 
-    - The fence is open only for `renew_deadline` seconds from the start of a successful renewal.
+    - `fence` allows writes only for `renew_deadline` seconds from the start of a successful renewal.
     - `renew` returns as soon as it sees another holder, and by the renew deadline even if requests hang.
     """
 
@@ -107,7 +107,10 @@ class Campaign:
         _logger.info("%s acquired lease %s/%s", self._identity, self._namespace, self._name)
 
     async def renew(self) -> str:
-        """Renew until the lease is lost; return why. The fence is closed then, or about to close by itself."""
+        """Keep renewing the lease until it is lost, then return the reason.
+
+        Before returning, close the `Fence` so that this process sends no more writes.
+        """
         try:
             reason = await self._renew_until_lost()
         finally:
@@ -192,7 +195,7 @@ class Campaign:
         return self._timing.renew_deadline - Moment.read(self._clock).seconds_since(self._renewed)
 
     async def _attempt(self, seconds: float) -> bool:
-        """Try once to obtain or renew the lease, within `seconds`; True if it is ours now."""
+        """Try once to acquire or renew the lease, within `seconds`. Return True if this process now holds the lease."""
         try:
             with anyio.fail_after(seconds):
                 ours = await self._obtain_or_renew()
@@ -220,7 +223,7 @@ class Campaign:
             return False  # another candidate wrote first; the next attempt rereads
 
     def _has_run_out(self, lease: LeaseView) -> bool:
-        """Whether the holder's lease duration has passed, on the local clock, since the last change (trap 24)."""
+        """Whether the lease has expired: this process has seen no change to it for a whole lease duration (trap 24)."""
         duration = self._timing.lease_duration if lease.duration is None else lease.duration
         return self._clock.monotonic() >= self._seen_at + duration
 

@@ -1,7 +1,8 @@
-"""The elector, which runs a campaign in its own thread and reports to the main loop.
+"""The elector, which runs the election (`Campaign`) in its own thread and reports to the main event loop.
 
 The thread has its own event loop and client, so a stalled main loop does not lose the lease. The main loop starts and
-stops the campaign. The thread opens and closes the fence, and posts "leading" and "lost" to the main loop.
+stops the campaign. The thread allows and blocks writes through the `Fence`, and notifies the main loop when the lease
+is acquired or lost.
 """
 
 from __future__ import annotations
@@ -30,15 +31,15 @@ Connect = Callable[[], AbstractAsyncContextManager[LeaseClient]]
 
 
 class LeaderElector:
-    """Holds a lease for this process, or waits for it.
+    """Competes for a lease on behalf of this process, and keeps renewing the lease once it is acquired.
 
-    - `fence` is open only while this process certainly holds the lease. It closes even if the main loop is stalled.
-    - After a loss, the elector campaigns again only on the next `wait_leading`. Call that only after the workers of the
-      previous term have stopped (trap 28).
-    - Losing the lease or the API server does not stop the elector.
+    - `fence` allows writes only while this process certainly holds the lease, even if the main loop is stalled.
+    - After losing the lease, the elector competes again only on the next `wait_leading`. Call that method only after
+      all workers that ran under the lost lease have stopped (trap 28).
+    - Losing the lease or the connection to the API server does not stop the elector.
 
     `identity` gets a random suffix, so two processes with one name are separate candidates. `connect` overrides the
-    default client, which is built from `config` without a fence.
+    default client, which is built from `config` without a `Fence`.
     """
 
     def __init__(
@@ -89,11 +90,14 @@ class LeaderElector:
 
     @property
     def is_leading(self) -> bool:
-        """Whether the lease is held, as last reported to the main loop."""
+        """Whether this process holds the lease, as last reported by the election thread."""
         return self._leading.is_set()
 
     async def wait_leading(self) -> None:
-        """Campaign and return once the lease is held. All workers of an earlier term must have stopped."""
+        """Compete for the lease, and return once this process holds it.
+
+        If this process was the leader before, all workers from that time must have stopped.
+        """
         loop = self._start()
         if not self._campaigning:
             self._campaigning = True
@@ -107,7 +111,7 @@ class LeaderElector:
         return self._reason
 
     async def stop(self, *, release: bool | None = None) -> None:
-        """End the election within six seconds, even while being cancelled (trap 31).
+        """Stop taking part in the election. This takes at most six seconds and is shielded from cancellation (trap 31).
 
         The lease is released if `release` is true (default: the constructor's value). Pass False if a worker may still
         be running, so that the lease expires instead (trap 29).

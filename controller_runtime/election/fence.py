@@ -1,4 +1,4 @@
-"""The fence, which decides whether this process may write now.
+"""The write fence: a check that lets this process write only while it is certainly the leader.
 
 Kubernetes has no server-side fencing, so nothing stops a former leader's write. Each mutating request therefore checks
 the fence just before it is sent (trap 33). The election thread updates the fence and the main loop's client reads it.
@@ -26,7 +26,7 @@ from controller_runtime.clock import Clock, SystemClock
 
 
 class NotLeaderError(Exception):
-    """This process does not hold the lease, or cannot be sure that it does. The request was not sent."""
+    """Raised instead of sending a write when this process does not hold the lease, or cannot be sure that it does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Moment:
         return cls(clock.monotonic(), clock.boottime())
 
     def seconds_since(self, earlier: Moment) -> float:
-        """Return the seconds since `earlier`, on the clock that advanced more."""
+        """Return the seconds since `earlier`, measured on whichever of the two clocks advanced more."""
         return max(self.monotonic - earlier.monotonic, self.boottime - earlier.boottime)
 
 
@@ -56,7 +56,10 @@ class _Term:
 
 
 class Fence:
-    """Allows writes from the acquisition of a lease until `margin` seconds before it can expire."""
+    """Allows writes only while this process is the leader.
+
+    Writes are allowed from the moment the lease is acquired until `margin` seconds before the lease can expire.
+    """
 
     def __init__(self, clock: Clock | None = None) -> None:
         self._clock = SystemClock() if clock is None else clock
@@ -77,7 +80,7 @@ class Fence:
 
     @property
     def is_open(self) -> bool:
-        """Whether `check` would return now."""
+        """Whether a write may begin now, which means that `check` would not raise."""
         try:
             self.check()
         except NotLeaderError:
@@ -86,22 +89,31 @@ class Fence:
 
     @property
     def valid_until(self) -> float:
-        """The monotonic time from which `check` raises unless the lease is renewed; minus infinity while closed."""
+        """The monotonic time at which writes stop being allowed, unless the lease is renewed first.
+
+        The value is minus infinity before the lease is acquired and after `close`.
+        """
         term = self._term
         return -math.inf if term is None else term.renewed.monotonic + term.valid_seconds
 
     @property
     def expires_at(self) -> float:
-        """The monotonic time at which another process may act and workers must have stopped. Kept after `close`."""
+        """The monotonic time from which another process may be the leader. Workers must have stopped by then.
+
+        The value remains available after `close`.
+        """
         return self._expires_at
 
     def open_from(self, renewed: Moment, *, lease_seconds: float, margin: float) -> None:
-        """Record a successful renewal that was sent at `renewed`. Only the election calls this."""
+        """Allow writes after a successful lease renewal that was sent at `renewed`. Only the election calls this."""
         self._expires_at = renewed.monotonic + lease_seconds
         self._term = _Term(renewed, lease_seconds - margin, lease_seconds)
 
     def close(self, *, taken: bool = False) -> None:
-        """Reject all further writes. `taken` means that another holder was seen. Only the election calls this."""
+        """Reject all further writes. Only the election calls this.
+
+        Pass `taken` if another process is known to hold the lease.
+        """
         self._term = None
         if taken:
             self._expires_at = min(self._expires_at, self._clock.monotonic())

@@ -13,7 +13,7 @@ from controller_runtime.transport.resource import Resource
 
 LEASES = Resource("coordination.k8s.io", "v1", "leases", "Lease", namespaced=True)
 JITTER = 0.25
-"""The largest share of `retry_period` that a candidate adds at random.
+"""The most random delay that a candidate adds between attempts, as a fraction of `retry_period`.
 
 It spreads out the candidates' requests, and is small enough that a released lease is taken within seconds.
 """
@@ -24,11 +24,11 @@ class Timing:
     """The durations of an election, in seconds. Raises ValueError if they are inconsistent."""
 
     lease_duration: float = 15.0
-    """How long other candidates wait after the last change they saw. The API allows only whole seconds."""
+    """How long candidates wait after they last saw the lease change before they take it over, in whole seconds."""
     renew_deadline: float = 10.0
-    """The leader gives up this long after the start of its last successful renewal."""
+    """The leader stops leading this long after the start of its last successful renewal."""
     retry_period: float = 2.0
-    """Pause between two renewals, and the least pause between two attempts of a candidate."""
+    """The delay between the leader's renewals, and the minimum delay between a candidate's attempts to acquire."""
 
     def __post_init__(self) -> None:
         if not self.lease_duration > self.renew_deadline > (1 + JITTER) * self.retry_period > 0:
@@ -41,7 +41,7 @@ class Timing:
 
     @property
     def margin(self) -> float:
-        """Seconds before the lease's end in which no write is begun and workers must stop (see `fence`)."""
+        """The number of seconds before the lease expires during which no write may begin and workers must stop."""
         return self.lease_duration - self.renew_deadline
 
     @property
@@ -52,18 +52,18 @@ class Timing:
 
 @dataclass(frozen=True, slots=True)
 class LeaseView:
-    """A lease as it was read."""
+    """The content of a Lease, as read from the API server."""
 
     holder: str
     """The holder's identity; empty if the lease is free."""
     duration: float | None
-    """The holder's own leaseDurationSeconds."""
+    """The `leaseDurationSeconds` that the holder wrote into the lease."""
     transitions: int
     acquire_time: str | None
     record: Mapping[str, Any] = field(compare=False)
     """The whole object."""
     spec: Mapping[str, Any]
-    """Compared as a whole: any change shows that the holder is alive (trap 24)."""
+    """The lease's whole spec. Any change to it shows that the holder is alive (trap 24)."""
 
     @classmethod
     def of(cls, record: Mapping[str, Any]) -> LeaseView:
@@ -80,12 +80,12 @@ class LeaseView:
         )
 
     def with_spec(self, **changes: Any) -> dict[str, Any]:
-        """The whole object with some fields of its spec replaced; its resourceVersion makes the write conditional."""
+        """Return the Lease with these spec fields replaced. It keeps its resourceVersion, so a write is conditional."""
         return {**self.record, "spec": {**self.spec, **changes}}
 
 
 def new_lease(*, namespace: str, name: str, spec: Mapping[str, Any]) -> dict[str, Any]:
-    """A Lease to create."""
+    """Return the request body that creates a Lease."""
     return {
         "apiVersion": LEASES.api_version,
         "kind": LEASES.kind,

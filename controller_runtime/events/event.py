@@ -1,4 +1,4 @@
-"""Builds the `events.k8s.io/v1` object of an event and the patch that continues a series."""
+"""Builds the request bodies that create an `events.k8s.io/v1` Event and update its count of repeats."""
 
 from __future__ import annotations
 
@@ -45,7 +45,10 @@ class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EventKey(msgspec.Struct, frozen=True):
-    """Identifies a series: the object, type, reason, and the `subject` if given, otherwise the action."""
+    """Identifies repeats of an event, which are counted as one series.
+
+    Repeats have the same object, type, reason and `subject`. Without a subject, the action is compared instead.
+    """
 
     regarding: tuple[str, str, str, str]
     type: EventType
@@ -73,7 +76,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     note: str
     subject: str | None = None
-    """If set, it replaces the action in distinguishing series with the same object and reason."""
+    """What the event is about. If set, repeats are recognized by the same subject instead of the same action."""
 
 
 def event_name(object_name: str) -> str:
@@ -85,7 +88,7 @@ def event_name(object_name: str) -> str:
 def event_body(
     event: Event, *, name: str, namespace: str, time: str, reporting_controller: str, reporting_instance: str
 ) -> dict[str, Any]:
-    """The object to create; the fields the API marks as deprecated are left out."""
+    """Return the request body that creates the Event. Fields that the API marks as deprecated are omitted."""
     body: dict[str, Any] = {
         "apiVersion": EVENTS.api_version,
         "kind": EVENTS.kind,
@@ -105,12 +108,15 @@ def event_body(
 
 
 def series_patch(*, count: int, time: str) -> dict[str, Any]:
-    """The merge patch that continues a series; `count` is at least 2. Nothing else of an event may change."""
+    """Return the merge patch that updates how often an Event has repeated. `count` is at least 2.
+
+    No other field of an existing Event may change.
+    """
     return {"series": {"count": count, "lastObservedTime": time}}
 
 
 def clipped(text: str, limit: int) -> str:
-    """`text` in at most `limit` bytes of valid UTF-8, ending in an ellipsis if something was cut off."""
+    """Truncate `text` to at most `limit` bytes of valid UTF-8. A truncated text ends in an ellipsis."""
     encoded = text.encode("utf-8", errors="replace")
     if len(encoded) <= limit:
         return encoded.decode("utf-8")

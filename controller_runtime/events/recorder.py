@@ -4,7 +4,7 @@ An event that repeats within six minutes (same object, type, reason and action) 
 as a series, first after five seconds and then at growing intervals, so a thousand repeats cost one POST and a few
 PATCHes. A spam filter limits the requests per object, type and reason. It delays counts and drops new series.
 
-The client must not be fenced, because `manager` flushes the last events after the lease is released (trap 46).
+The client must have no write `fence`, because `manager` flushes the last events after the lease is released (trap 46).
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ LONGEST_PAUSE = 60.0
 """The interval between writes of a series starts at `FIRST_PAUSE` and doubles up to this many seconds."""
 MAX_SERIES = 4096
 _HELP = 4
-"""The factor by which the number of writers grows when there is a backlog."""
+"""With a backlog of events, the number of concurrent writers is multiplied by this factor."""
 TRIES = 12
 _RETRY = Doubling(first=0.5, longest=10.0)
 _REQUEST_SECONDS = 10.0
@@ -78,7 +78,7 @@ class EventClient(Protocol):
 
 @dataclass(slots=True, eq=False)
 class _Series:
-    """An event and its count. A series is in the queue at most once."""
+    """An event and the number of times it has occurred. A series is in the write queue at most once."""
 
     key: EventKey
     event: Event
@@ -86,7 +86,7 @@ class _Series:
     first_time: datetime
     last_time: datetime
     last_seen: float
-    """Monotonic."""
+    """The monotonic time at which the event last occurred."""
     count: int = 1
     written_count: int = 0
     """The count stored on the server; 0 if the Event does not exist yet."""
@@ -96,10 +96,10 @@ class _Series:
     held_until: float = 0.0
     """The spam filter blocks the series until this time."""
     busy: bool = False
-    """In the queue, or being written."""
+    """Whether the series is in the write queue or is being written."""
 
     def next_look(self) -> float:
-        """Return when the count may be due: after its interval, or when the repeats have stopped."""
+        """Return when to check next whether the count must be written: when it is due, or once the repeats stop."""
         return max(min(self.due, self.last_seen + FIRST_PAUSE), self.held_until)
 
 
@@ -197,7 +197,9 @@ class EventRecorder:
                     self._idle.clear()
                     await self._idle.wait()
         except TimeoutError:
-            _logger.warning("timed out writing events; not written: %d", len(self._queue) + self._writing)
+            _logger.warning(
+                "timed out writing events; number of unwritten events: %d", len(self._queue) + self._writing
+            )
 
     # --------------------------------------------------------------------------------------------- taking in
 
@@ -224,7 +226,7 @@ class EventRecorder:
         self._enqueue(series)
 
     def _end_old_series(self, now: float) -> None:
-        """Forget series that have ended. Their pending writes and counts are kept."""
+        """Forget series whose event has stopped repeating. Their pending writes and counts are kept."""
         while self._series:
             oldest = next(iter(self._series.values()))
             if now - oldest.last_seen <= SERIES_SECONDS and len(self._series) < MAX_SERIES:
@@ -250,17 +252,17 @@ class EventRecorder:
             self._is_behind.set()
 
     def _forget(self, series: _Series) -> None:
-        """After a failure: the next event of this kind begins a new series."""
+        """Forget a series whose write failed or was dropped, so that the next repeat creates a new Event."""
         if self._series.get(series.key) is series:
             del self._series[series.key]
 
     # ----------------------------------------------------------------------------------------------- writing
 
     async def _count_forever(self) -> None:
-        """Queue each series whose count is due.
+        """Queue each series for writing when its count of repeats is due to be updated.
 
-        A count is due after the series' interval, or as soon as the repeats stop, so that no write trails by minutes.
-        The spam filter can delay it further.
+        An update is due after the series' write interval. It is also due as soon as the repeats stop, so that the final
+        count is not minutes late. The spam filter can delay an update further.
         """
         while True:
             if not self._counting:
@@ -282,7 +284,7 @@ class EventRecorder:
             await self._clock.sleep(min(max(next_due - now, 0.1), FIRST_PAUSE))
 
     async def _write_forever(self, least: int, news: asyncio.Event) -> None:
-        """Write whenever more than `least` series are queued. `news` signals that this is the case."""
+        """Write events whenever more than `least` series are queued. `news` is set when the queue grows that long."""
         while True:
             while len(self._queue) <= least:
                 news.clear()

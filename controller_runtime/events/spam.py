@@ -17,7 +17,7 @@ WARNING_BURST = 5000
 WARNING_SECONDS_PER_TOKEN = 1.0
 _MAX_BUCKETS = 4096
 _WHOLE = 1.0 - 1e-6
-"""The threshold for a whole token. It allows for rounding in a computed wait."""
+"""A bucket with this many tokens counts as having one whole token. The tolerance covers rounding errors."""
 
 
 @dataclass(slots=True)
@@ -34,7 +34,8 @@ class _Bucket:
 class SpamFilter:
     """Token buckets by object, type and reason.
 
-    Full buckets are dropped. Beyond 4096 buckets the least recently used is dropped too, which refills it.
+    Full buckets are dropped. Beyond 4096 buckets, the least recently used bucket is dropped too, which resets its
+    limit.
     """
 
     def __init__(self) -> None:
@@ -45,7 +46,7 @@ class SpamFilter:
         return len(self._buckets)
 
     def allows(self, key: EventKey, now: float) -> bool:
-        """Take a token if there is one; `now` is monotonic."""
+        """Take a token from the event's bucket. Return False if the bucket is empty. `now` is monotonic time."""
         bucket = self._filled(key, now)
         if bucket.tokens < _WHOLE:
             return False

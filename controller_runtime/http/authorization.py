@@ -1,6 +1,7 @@
 """Authorizes access to the metrics with a TokenReview and a SubjectAccessReview (OBS-3).
 
-The client must not be fenced, because a standby serves metrics too. Only digests of tokens are cached.
+The client must have no write `fence`, because a replica that is not the leader serves metrics too. Only digests of
+tokens are cached.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class ReviewClient(Protocol):
 
 
 class ApiServerAuthorizer:
-    """Checks whether a token's user may `verb` the non-resource `path`, and caches the result briefly."""
+    """Asks the API server whether a token's user may perform `verb` on the URL `path`. Caches the result briefly."""
 
     def __init__(
         self, client: ReviewClient, *, path: str = "/metrics", verb: str = "get", clock: Clock | None = None
@@ -56,7 +57,10 @@ class ApiServerAuthorizer:
         self._slots = asyncio.Semaphore(_MAX_REVIEWS_AT_ONCE)
 
     async def judge(self, token: str) -> Verdict:
-        """Return the verdict on a bearer token. Raises ApiError or TransportError if the review fails."""
+        """Return whether a bearer token grants access, as a `Verdict`.
+
+        Raises ApiError or TransportError if the request to the API server fails.
+        """
         digest = hashlib.sha256(token.encode()).digest()
         known = self._known(digest)
         if known is not None:

@@ -5,7 +5,7 @@ byte or, on a new connection, from its start. A request and its response must fi
 idle between requests.
 
 At the connection limit, a connection that has sent no request is closed first, then the one that has been idle longest.
-A new connection is rejected only if all others are busy.
+A new connection is rejected only if all others are handling a request.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ _TURNED_AWAY_LOG_SECONDS: Final = 60.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bounds:
-    """Limits of one server; times in seconds."""
+    """One server's limit on the number of connections, and its timeouts in seconds."""
 
     connections: int = 100
     handshake: float = 5.0
     head: float = 10.0
     idle: float = 120.0
-    """Longer than the API server's idle timeout (90 s), so that it never sends on a closing connection."""
+    """The idle timeout. It exceeds the API server's own (90 s), so the API server never uses a closing connection."""
     request: float = 60.0
 
 
@@ -69,7 +69,7 @@ class Gate:
     async def middleware(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
-        """Mark the connection as busy while a request is handled."""
+        """Record that the connection is handling a request, so that it is not closed to admit a new connection."""
         connection = self._by_handler.get(request.protocol)
         if connection is None:
             return await handler(request)
@@ -84,7 +84,7 @@ class Gate:
             self._requests.discard(task)
 
     def enter(self, connection: Connection, handler: object) -> bool:
-        """Register a connection. Return False if there is no free slot."""
+        """Register a new connection. Return False if the limit is reached and no idle connection can be closed."""
         if len(self._connections) >= self.bounds.connections and not self._make_room():
             return False
         self._connections[connection] = None
@@ -92,7 +92,7 @@ class Gate:
         return True
 
     def leave(self, connection: Connection, handler: object) -> None:
-        """Free the connection's slot."""
+        """Unregister a connection, so that it no longer counts towards the limit."""
         self._connections.pop(connection, None)
         self._by_handler.pop(handler, None)
 
@@ -120,7 +120,7 @@ class Gate:
         now = asyncio.get_running_loop().time()
         if now - self._last_log > _TURNED_AWAY_LOG_SECONDS:
             self._last_log = now
-            _logger.warning("reached the limit of %d connections", self.bounds.connections)
+            _logger.warning("an HTTP server reached its limit of %d connections", self.bounds.connections)
         if chosen is None:
             return False
         chosen.abort()
@@ -150,7 +150,7 @@ class Connection(asyncio.Protocol):
     # --- asyncio's side -------------------------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Take a slot, then start the TLS handshake."""
+        """Register the connection, or abort it if the server is at its limit. Then start the TLS handshake."""
         self._raw = cast(asyncio.Transport, transport)
         if not self._gate.enter(self, self._handler):
             self._raw.abort()
@@ -198,7 +198,7 @@ class Connection(asyncio.Protocol):
             self._handler.eof_received()
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        """Free the slot and notify aiohttp."""
+        """Unregister the connection and notify aiohttp."""
         self._set_timer(None)
         self._gate.leave(self, self._handler)
         if self._is_open:
@@ -206,12 +206,12 @@ class Connection(asyncio.Protocol):
             self._handler.connection_lost(exc)
 
     def pause_writing(self) -> None:
-        """Forward the pause to aiohttp."""
+        """Tell aiohttp to pause writing."""
         if self._is_open:
             self._handler.pause_writing()
 
     def resume_writing(self) -> None:
-        """Forward the resume to aiohttp."""
+        """Tell aiohttp to resume writing."""
         if self._is_open:
             self._handler.resume_writing()
 

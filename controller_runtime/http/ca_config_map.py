@@ -46,7 +46,7 @@ class CaConfigMap:
         self.informer: Informer[ConfigMap] = Informer(
             client, CONFIG_MAPS, ConfigMap, namespace=namespace, field_selector=f"metadata.name={name}", clock=clock
         )
-        """The caller must run this informer too."""
+        """The informer for the ConfigMap. The caller must run it in addition to `run`."""
         self._client = client
         self._namespace, self._name = namespace, name
         self._clock = clock
@@ -55,7 +55,7 @@ class CaConfigMap:
         self.informer.store.subscribe(lambda _change: self._changed.set())
 
     def publish(self, bundle: bytes) -> None:
-        """Set the bundle to publish."""
+        """Set the CA certificates that `run` writes to the ConfigMap."""
         self._bundle = bundle.decode()
         self._changed.set()
 

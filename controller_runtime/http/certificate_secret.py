@@ -1,8 +1,10 @@
-"""Manages a server certificate in a Secret. All replicas serve it, and the first to act creates or renews it (ADM-25).
+"""Manages a server certificate in a Secret (ADM-25).
 
-`renewed` is the pure decision. `CertificateSecret` watches the Secret, applies that decision and passes the certificate
-on. Replicas coordinate through the API server's preconditions, not a lease: one that loses a race adopts the winner's
-certificate.
+All replicas serve this certificate. Whichever replica acts first creates or renews it.
+
+The pure function `renewed` decides what the Secret should contain. `CertificateSecret` watches the Secret, writes that
+content and passes the certificate to a callback. Replicas coordinate through the API server's preconditions, not a
+lease: one that loses a race adopts the winner's certificate.
 
 A certificate is renewed after two thirds of its lifetime, and immediately if it has expired or is not yet valid because
 the clock was set back. A new CA is published beside the old one for an hour before its certificates are served. An
@@ -55,7 +57,7 @@ _LONGEST_SLEEP: Final = 3600.0
 _CLOCK_SECONDS = 60.0
 """How often the wall clock is compared with the monotonic clock, and how far they may drift apart."""
 _MOST_RENEWALS: Final = 5
-"""The limit per minute. Replicas whose clocks differ by most of a year would otherwise renew endlessly."""
+"""The renewal limit per minute. Without it, replicas whose clocks differ by most of a year renew endlessly."""
 _RETRY: Final = Doubling(first=2.0, longest=30.0)
 _KEEPER_SECONDS = 30.0
 """How long to wait for a deleted, externally managed Secret to be recreated. Its certificate is served meanwhile."""
@@ -94,7 +96,7 @@ class Held:
     bundle: bytes
 
     def next_look(self, lives: Lives = LIVES) -> datetime:
-        """Return when the next renewal is due, or when a new CA may be used."""
+        """Return when the Secret must be checked next: when a renewal is due, or when a new CA may be used."""
         if self.authority is None:
             return self.serving.ends
         is_used = self.authority.has_issued(self.serving)
@@ -116,7 +118,7 @@ class Held:
 def read(
     data: Mapping[str, str] | None, names: Sequence[str], now: datetime, *, is_foreign: bool = False
 ) -> Held | None:
-    """Parse a Secret's data. Return None if it is unusable for these names.
+    """Parse a Secret's data. Return None if it has no usable certificate for the DNS names in `names`.
 
     An expired certificate is accepted, so that the same CA issues the next one and clients need not trust a new CA. The
     Secret is externally managed if `is_foreign` is set or it has no CA key. Its certificate then needs only the first
@@ -165,9 +167,10 @@ def renewed(held: Held | None, names: Sequence[str], now: datetime, lives: Lives
 
 
 class CertificateSecret:
-    """Maintains a certificate for `names` in the Secret `name` in `namespace`, and passes its content to `use`.
+    """Maintains a certificate for `names` in the Secret `name`, and calls `use` with the Secret's content.
 
-    Failed writes are logged and retried indefinitely. `client` must not be fenced, because every replica runs this.
+    Failed writes are logged and retried indefinitely. `client` must have no write `fence`, because every replica runs
+    this class, not only the leader.
     """
 
     def __init__(
@@ -185,9 +188,9 @@ class CertificateSecret:
         self.informer: Informer[Secret] = Informer(
             client, SECRETS, Secret, namespace=namespace, field_selector=f"metadata.name={name}", clock=clock
         )
-        """The caller must run this informer too."""
+        """The informer for the Secret. The caller must run it in addition to `run`."""
         self.complaint: str | None = "there is no certificate yet"
-        """Why there is no certificate, for readiness; None once there is one."""
+        """The reason why there is no certificate, for the readiness probe. None once a certificate is available."""
         self._client = client
         self._namespace, self._name, self._names = namespace, name, tuple(names)
         self._use = use
@@ -266,7 +269,7 @@ class CertificateSecret:
         return self._gone_at + _KEEPER_SECONDS - now
 
     def _mended(self, now: datetime) -> Held:
-        """Return new content for a corrupted Secret, from the CA that clients already trust.
+        """Return new content for a corrupted Secret, with a certificate from the CA that clients already trust.
 
         To get a new CA, delete the Secret.
         """

@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 AUTHORITY_LIFE: Final = timedelta(days=3650)
 CERTIFICATE_LIFE: Final = timedelta(days=365)
 _BACKDATED: Final = timedelta(hours=1)
-"""Allows for clock skew."""
+"""A certificate's validity starts this long before its creation, to allow for clock skew."""
 _UNREADABLE: Final = (ValueError, TypeError, UnsupportedAlgorithm, InvalidSignature)
 
 
@@ -48,7 +48,7 @@ class Pair:
         return self.begins + min(_BACKDATED, (self.ends - self.begins) / 2)
 
     def is_valid(self, now: datetime) -> bool:
-        """Whether the certificate is valid at `now`. One created while the clock was ahead may not be valid yet."""
+        """Whether the certificate is valid at `now`. It may not be valid yet if the clock was ahead at its creation."""
         return self.begins <= now < self.ends
 
     def renewal(self) -> datetime:
@@ -109,7 +109,7 @@ class Authority:
         return Pair(_pem(certificate), _key_pem(key))
 
     def has_issued(self, pair: Pair) -> bool:
-        """Whether it signed that certificate."""
+        """Whether this CA signed the certificate in `pair`."""
         try:
             _read(pair.certificate).verify_directly_issued_by(_read(self.pair.certificate))
         except _UNREADABLE:

@@ -19,7 +19,10 @@ from controller_runtime.transport import ApiError, TransportError
 
 
 def _is_ours(record: logging.LogRecord) -> bool:
-    """Drop log records about malformed requests. Any client can cause them, and they can quote tokens."""
+    """Return False for log records about malformed requests, so that they are not logged.
+
+    Any client can cause such records, and they can contain tokens.
+    """
     return record.exc_info is None or not isinstance(record.exc_info[1], HttpProcessingError)
 
 
@@ -33,7 +36,7 @@ Render = Callable[[str], tuple[bytes, str]]
 class HttpServer:
     """Serves `routes` at `host`:`port`, with HTTPS if `tls` is set.
 
-    An empty host is every interface; port 0 is any free port.
+    With an empty `host`, the server listens on every interface. With port 0, it uses any free port.
     """
 
     def __init__(
@@ -56,7 +59,7 @@ class HttpServer:
         self._started = asyncio.Event()
 
     async def wait_started(self) -> None:
-        """Return once connections are accepted."""
+        """Wait until the server accepts connections."""
         await self._started.wait()
 
     async def run(self) -> None:

@@ -13,11 +13,11 @@ from pathlib import Path
 
 
 class CertificateError(ValueError):
-    """Key and certificate cannot be used; the message says why."""
+    """A key and certificate cannot be used. The message gives the reason."""
 
 
 class ServerTls:
-    """The context of one server. Without a certificate yet every handshake fails."""
+    """The TLS context of one server. Every handshake fails until `use` has loaded a certificate."""
 
     def __init__(self) -> None:
         self.context = _new_context()
@@ -25,11 +25,11 @@ class ServerTls:
 
     @property
     def has_certificate(self) -> bool:
-        """Whether a handshake can succeed."""
+        """Whether a certificate has been loaded, so that handshakes can succeed."""
         return self._pair is not None
 
     def use(self, *, certificate: bytes, key: bytes) -> bool:
-        """Serve this PEM pair from the next handshake on. Return False if it is already in use.
+        """Use this PEM certificate and key for all new connections. Return False if they are already in use.
 
         Raises:
             CertificateError: the pair is invalid. The previous one stays in use.
@@ -43,7 +43,7 @@ class ServerTls:
 
 
 def check_pair(*, certificate: bytes, key: bytes) -> None:
-    """Check a PEM pair by loading it into a scratch context.
+    """Check a PEM certificate and key by loading them into a temporary TLS context.
 
     Raises:
         CertificateError: the pair cannot be served.
@@ -65,7 +65,7 @@ def self_signed(common_name: str) -> ServerTls:
 
 
 def self_signed_context(common_name: str) -> ssl.SSLContext:
-    """The context of `self_signed`, for a server that never changes its certificate."""
+    """Return a TLS context with a new self-issued certificate, for a server that never changes its certificate."""
     return self_signed(common_name).context
 
 
@@ -77,7 +77,7 @@ def _new_context() -> ssl.SSLContext:
 
 
 def _load(context: ssl.SSLContext, pem: bytes) -> None:
-    """Load a PEM through a file, as `ssl` requires. Use an anonymous in-memory file where available."""
+    """Load a PEM key and certificate into `context`. `ssl` needs a file, so use an in-memory file where available."""
     if not hasattr(os, "memfd_create"):
         with tempfile.TemporaryDirectory() as folder:
             file = Path(folder, "tls.pem")

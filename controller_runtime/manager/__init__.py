@@ -1,4 +1,4 @@
-"""Starts and stops the parts of a process in the right order."""
+"""Starts and stops the components of a process, such as servers, informers and controllers, in the right order."""
 
 from controller_runtime.manager.manager import Manager
 from controller_runtime.manager.stages import Flushable, Runnable, Stage, Started, Synced

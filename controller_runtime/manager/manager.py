@@ -1,8 +1,9 @@
-"""The manager: starts the parts of a process in four stages and shuts them down in order.
+"""The manager: starts the components ("parts") of a process in four stages and shuts them down in order.
 
 The start order is HTTP, CACHES, WARM, then LEADER while the lease is held. The stop order is LEADER, the election,
-WARM, CACHES, HTTP. The lease is released only after the workers have stopped, and the event recorder is flushed with
-HTTP. Losing the lease stops only LEADER: the caches keep running and the process becomes a warm standby.
+WARM, CACHES, HTTP. The lease is released only after the workers have stopped, and the event recorder is flushed when
+the HTTP stage stops. Losing the lease stops only LEADER: the caches keep running and the process becomes a warm
+standby.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ from controller_runtime.manager.stages import Part, Runnable, Stage, StageGroup,
 
 _logger = logging.getLogger(__name__)
 _LEAST_STOP_SECONDS = 1.0
-"""The minimum time for workers to stop, even if another process already holds the lease.
+"""The minimum time that workers get to stop, even if another process already holds the lease.
 
-The fence blocks their writes.
+The `Fence` blocks their writes during that time.
 """
 _EXIT_BEFORE_EXPIRY_SECONDS = 0.25
 
@@ -45,7 +46,7 @@ class Elector(Protocol):
 
 
 class Manager:
-    """Runs the parts of a process until a signal, `stop`, or the first failure.
+    """Runs the parts of a process, such as servers and controllers, until a signal, a call to `stop`, or a failure.
 
     - The first SIGTERM or SIGINT starts a graceful shutdown, limited to `shutdown_timeout` seconds (default 30; keep it
       below the Pod's grace period). A second signal exits immediately.
@@ -80,7 +81,10 @@ class Manager:
         self._failed = False
 
     def add(self, runnable: Runnable, stage: Stage, *, name: str | None = None) -> None:
-        """Add a part before `run`. `name` defaults to the part's `name` or its class; a duplicate raises ValueError."""
+        """Register a component to run in `stage`. Call this method before `run`.
+
+        `name` defaults to the component's `name` attribute or its class name. A duplicate name raises ValueError.
+        """
         wanted = name or getattr(runnable, "name", None) or type(runnable).__name__
         if any(part.name == wanted for parts in self._parts.values() for part in parts):
             raise ValueError(f"two parts are named {wanted!r}")
@@ -138,7 +142,7 @@ class Manager:
         now = self._clock.monotonic()
         seconds = max(_LEAST_STOP_SECONDS, elector.fence.expires_at - _EXIT_BEFORE_EXPIRY_SECONDS - now)
         if not await group.stop(seconds):
-            self._exit_now(f"still running although the lease is lost: {', '.join(group.still_running)}")
+            self._exit_now(f"the lease was lost and these tasks did not stop in time: {', '.join(group.still_running)}")
             await group.wait_ended()
 
     # -------------------------------------------------------------------------------------------------- stop
@@ -163,7 +167,7 @@ class Manager:
         drained &= await self._stop_stage(Stage.HTTP, deadline)
         if not drained:
             left = [name for group in self._groups.values() for name in group.still_running]
-            self._exit_now(f"still running after {self._shutdown_timeout:g} s: {', '.join(left)}")
+            self._exit_now(f"these tasks did not stop within {self._shutdown_timeout:g} s: {', '.join(left)}")
             for group in self._groups.values():
                 await group.wait_ended()
 
@@ -207,7 +211,7 @@ class Manager:
         with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
             async for received in signals:
                 if self.is_stopping:
-                    self._exit_now(f"second signal: {received.name}")
+                    self._exit_now(f"received a second signal: {received.name}")
                     return
                 _logger.info("%s: stopping", received.name)
                 self.stop()

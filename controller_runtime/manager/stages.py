@@ -18,7 +18,7 @@ _FLUSH_GRACE_SECONDS = 0.5
 
 
 class Stage(IntEnum):
-    """The order in which parts start. They stop in reverse order (trap 45)."""
+    """The startup phases of a process, in order. They stop in reverse order (trap 45)."""
 
     HTTP = 0
     """Probes, metrics, webhooks and the event recorder. Conversion webhooks must serve before caches can list.
@@ -29,16 +29,16 @@ class Stage(IntEnum):
     CACHES = 1
     """Informers. The next stage starts when all have synced."""
     WARM = 2
-    """Parts that also run on a standby."""
+    """Components that run on every replica, whether or not it is the leader."""
     LEADER = 3
     """Parts that run only on the leader. They start each time the lease is acquired and stop when it is lost."""
 
 
 class Runnable(Protocol):
-    """A part of the process."""
+    """A component that the manager runs, such as a server, an informer or a controller."""
 
     async def run(self) -> None:
-        """Run until cancelled. A one-time task may return early. An exception shuts the process down in order.
+        """Run until cancelled. A one-time task may return early. An exception shuts the process down gracefully.
 
         A part of the LEADER stage may be run again after it was cancelled.
         """
@@ -57,7 +57,7 @@ class Started(Protocol):
     """A part, such as a server, that must be serving before the next stage starts."""
 
     async def wait_started(self) -> None:
-        """Return once it serves."""
+        """Wait until the component is serving."""
 
 
 @runtime_checkable
@@ -65,19 +65,19 @@ class Flushable(Protocol):
     """A part, such as the event recorder, that sends pending data before it is stopped (trap 46)."""
 
     async def flush(self, timeout: float) -> None:  # noqa: ASYNC109 - a bound the part keeps by itself
-        """Send what is pending, for at most `timeout` seconds."""
+        """Send all pending data, taking at most `timeout` seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A runnable with its name."""
+    """A component that the manager runs, and its name."""
 
     name: str
     runnable: Runnable
 
 
 class StageGroup:
-    """The tasks of one stage: one per part, named after it.
+    """Runs the components of one stage, each in a task that has the component's name.
 
     Tasks are cancelled once, through asyncio, and then awaited. A cancelled anyio scope would cancel them again in
     every loop iteration, which keeps a core busy until they stop.
@@ -108,7 +108,7 @@ class StageGroup:
             self._ended.set()
 
     async def wait_ready(self) -> None:
-        """Wait until every `Synced` or `Started` part is ready. Log the awaited part every 30 s (trap 48)."""
+        """Wait until every `Synced` or `Started` component is ready. Every 30 s, log the awaited one (trap 48)."""
         await self._begun.wait()
         await asyncio.sleep(0)  # let each part start before the next stage does
         for part in self._parts:
@@ -125,7 +125,7 @@ class StageGroup:
         return False
 
     async def stop(self, seconds: float) -> bool:
-        """Flush, cancel and await all parts for at most `seconds`. Return True if all have ended (trap 28)."""
+        """Flush and cancel all components, then wait up to `seconds` for them. Return True if all stopped (trap 28)."""
         for part in self._parts:
             if isinstance(part.runnable, Flushable) and part.name in self.still_running:
                 await self._flush(part, part.runnable, min(_FLUSH_SECONDS, seconds / 2))
@@ -147,7 +147,7 @@ class StageGroup:
             _logger.exception("%s could not be flushed", part.name)
 
     async def wait_ended(self) -> None:
-        """Return once no part runs."""
+        """Wait until all components of the stage have stopped."""
         await self._ended.wait()
 
     async def _supervise(self, part: Part) -> None:

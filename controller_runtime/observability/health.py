@@ -16,7 +16,7 @@ Check = Callable[[], str | None]
 
 
 class Health:
-    """The checks of one process. Without any, both probes succeed as soon as the server is up."""
+    """The liveness and readiness checks of one process. A probe without checks succeeds as soon as the server is up."""
 
     def __init__(self) -> None:
         self._live: dict[str, Check] = {}
@@ -34,7 +34,10 @@ class Health:
         _add(self._ready, name, check)
 
     def routes(self) -> list[web.RouteDef]:
-        """`/healthz` and `/readyz`; each takes `?verbose` and `?exclude=<name>`, and has a path for each check."""
+        """Return the routes for `/healthz` and `/readyz`.
+
+        Both accept `?verbose` and `?exclude=<name>`. Each check also has its own path, such as `/readyz/<name>`.
+        """
         return [
             route
             for path, checks in (("/healthz", self._live), ("/readyz", self._ready))

@@ -44,7 +44,7 @@ _LAG_BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 
 
 class RuntimeMetrics:
-    """All metrics of one process. `registry` may carry metrics of others as well."""
+    """The runtime's metrics for one process. Other code may register its own metrics in the same `registry`."""
 
     def __init__(self, registry: CollectorRegistry | None = None, *, clock: Clock | None = None) -> None:
         self.registry = CollectorRegistry() if registry is None else registry
@@ -84,11 +84,11 @@ class RuntimeMetrics:
         )
 
     def controller(self, name: str) -> ControllerCounts:
-        """The metrics of one controller, at 0."""
+        """Return the metrics of one controller. New series start at 0."""
         return ControllerCounts(self._controllers, name)
 
     def queue(self, name: str, *, controller: str | None = None) -> QueueCounts:
-        """The metrics of one queue, at 0; `controller` defaults to the queue's name."""
+        """Return the metrics of one queue. New series start at 0. `controller` defaults to the queue's name."""
         return QueueCounts(self._queues, self._scraped, name, controller or name)
 
     def watch_cache(self, resource: str | CacheView | None = None, cache: CacheView | None = None) -> None:
@@ -109,7 +109,7 @@ class RuntimeMetrics:
         self._certificates.labels(server).set(ends)
 
     def loop_lag(self, seconds: float) -> None:
-        """Count one measurement of the loop's lag."""
+        """Record one measurement of how late the event loop ran a callback."""
         self._lag.observe(seconds)
 
     def render(self, accept: str = "") -> tuple[bytes, str]:
@@ -165,20 +165,20 @@ class ControllerCounts:
         self._most.set(count)
 
     def started(self) -> None:
-        """A worker became busy."""
+        """Record that a worker started a reconcile."""
         self._active.inc()
 
     def stopped(self) -> None:
-        """A worker is free again."""
+        """Record that a worker's reconcile ended."""
         self._active.dec()
 
     def finished(self, *, result: str, seconds: float) -> None:
-        """A reconcile finished."""
+        """Record the result and the duration of a reconcile."""
         self._results[result].inc()
         self._seconds.observe(seconds)
 
     def failed(self, *, terminal: bool, timed_out: bool) -> None:
-        """A reconcile failed."""
+        """Count a failed reconcile."""
         self._errors.inc()
         if terminal:
             self._terminal.inc()
@@ -219,23 +219,23 @@ class QueueCounts:
         self._ran = families.ran.labels(name, controller)
 
     def attach(self, queue: QueueView) -> None:
-        """Read depth and running times from this queue at scrape time."""
+        """Register the queue whose depth and running times are read at each scrape."""
         self._scraped.queues[self._labels] = queue
 
     def added(self) -> None:
-        """A key became pending."""
+        """Count a key that was added to the queue and was not already in it."""
         self._adds.inc()
 
     def retried(self) -> None:
-        """A key was added with a delay."""
+        """Count a key that was added to the queue with a delay."""
         self._retries.inc()
 
     def handed_out(self, *, waited: float) -> None:
-        """A worker took a key."""
+        """Record that a worker took a key that had been ready for `waited` seconds."""
         self._waited.observe(waited)
 
     def finished(self, *, ran: float) -> None:
-        """A worker finished a key."""
+        """Record that a worker finished processing a key after `ran` seconds."""
         self._ran.observe(ran)
 
 
@@ -251,12 +251,12 @@ class _Election:
         )
 
     def leading(self, *, name: str, is_leader: bool) -> None:
-        """Whether this process holds the lease."""
+        """Record whether this process holds the lease."""
         self._status.labels(name).set(1 if is_leader else 0)
         self._slow.labels(name)
 
     def slow_path(self, *, name: str) -> None:
-        """A renewal met a conflict and had to read the lease again."""
+        """Count a lease renewal that hit a conflict and had to reread the lease."""
         self._slow.labels(name).inc()
 
 
@@ -277,11 +277,11 @@ class _Events:
             self._dropped.labels(reason)
 
     def written(self) -> None:
-        """A write of an event succeeded."""
+        """Count a successful write of an event."""
         self._written.inc()
 
     def dropped(self, *, reason: str) -> None:
-        """An event was dropped."""
+        """Count a dropped event."""
         self._dropped.labels(reason).inc()
 
 
@@ -309,18 +309,18 @@ class _Webhooks:
         )
 
     def served(self, path: str) -> None:
-        """A webhook is served at this path."""
+        """Create the metric series for the webhook at this path."""
         for code in ("200", "500"):
             self._total.labels(path, code)
         self._seconds.labels(path)
         self._open.labels(path)
 
     def begun(self, path: str) -> None:
-        """A request came in."""
+        """Record that an admission request arrived."""
         self._open.labels(path).inc()
 
     def answered(self, path: str, code: int, seconds: float) -> None:
-        """A response with this HTTP status was sent."""
+        """Record the HTTP status and the duration of a finished admission request."""
         self._open.labels(path).dec()
         self._total.labels(path, str(code)).inc()
         self._seconds.labels(path).observe(seconds)
@@ -335,11 +335,11 @@ class _Scraped(Collector):
         self._clock = clock
 
     def describe(self) -> Iterator[Metric]:
-        """Describe nothing: only `collect` knows the names, and no other collector uses them."""
+        """Return no descriptions. The registry uses them only to detect duplicate names, and there are none."""
         return iter(())
 
     def collect(self) -> Iterator[Metric]:
-        """Read everything now."""
+        """Yield the current metrics of all queues and caches."""
         yield from self._of_queues()
         yield from self._of_caches()
 

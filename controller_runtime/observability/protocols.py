@@ -1,6 +1,6 @@
 """The runtime's metrics as protocols, so that instrumented code does not depend on Prometheus.
 
-`observability.metrics` implements them, and `SILENT` is a no-op replacement for those that record.
+`observability.metrics` implements them, and `SILENT` is a no-op implementation for code that records no metrics.
 """
 
 from __future__ import annotations
@@ -20,61 +20,61 @@ class QueueView(Protocol):
 
 
 class QueueMetrics(Protocol):
-    """Counts of one work queue (OBS-2, `workqueue_*`)."""
+    """Records the `workqueue_*` metrics of one work queue (OBS-2)."""
 
     def attach(self, queue: QueueView) -> None:
-        """Read depth and running times from this queue at scrape time."""
+        """Register the queue whose depth and running times are read at each scrape."""
 
     def added(self) -> None:
-        """A key became pending."""
+        """Count a key that was added to the queue and was not already in it."""
 
     def retried(self) -> None:
-        """A key was added with a delay."""
+        """Count a key that was added to the queue with a delay."""
 
     def handed_out(self, *, waited: float) -> None:
-        """A worker took a key that had been ready for `waited` seconds."""
+        """Record that a worker took a key that had been ready for `waited` seconds."""
 
     def finished(self, *, ran: float) -> None:
-        """A worker finished a key after `ran` seconds."""
+        """Record that a worker finished processing a key after `ran` seconds."""
 
 
 class ControllerMetrics(Protocol):
-    """Counts of one controller (OBS-2, `controller_runtime_*`)."""
+    """Records the `controller_runtime_*` metrics of one controller (OBS-2)."""
 
     def workers(self, count: int) -> None:
         """Set the maximum number of concurrent reconciles."""
 
     def started(self) -> None:
-        """A worker became busy."""
+        """Record that a worker started a reconcile."""
 
     def stopped(self) -> None:
-        """A worker is free again, whatever happened; called once for each `started`."""
+        """Record that a worker's reconcile ended, with any outcome. Called once for each call to `started`."""
 
     def finished(self, *, result: str, seconds: float) -> None:
-        """A reconcile finished without being cancelled. `result` is success, error, requeue or requeue_after."""
+        """Record a reconcile that was not cancelled. `result` is success, error, requeue or requeue_after."""
 
     def failed(self, *, terminal: bool, timed_out: bool) -> None:
-        """A reconcile failed; called in addition to `finished`."""
+        """Count a failed reconcile. Called in addition to `finished`."""
 
 
 class ElectionMetrics(Protocol):
-    """Counts of one election. Called from the election's own thread."""
+    """Records the metrics of one leader election. The election's own thread calls these methods."""
 
     def leading(self, *, name: str, is_leader: bool) -> None:
-        """Whether this process holds the lease (`leader_election_master_status`)."""
+        """Record whether this process holds the lease (`leader_election_master_status`)."""
 
     def slow_path(self, *, name: str) -> None:
-        """A renewal met a conflict and had to read the lease again."""
+        """Count a lease renewal that hit a conflict and had to reread the lease."""
 
 
 class EventMetrics(Protocol):
-    """Counts of the event recorder."""
+    """Records the metrics of the event recorder."""
 
     def written(self) -> None:
-        """A write of an event succeeded."""
+        """Count a successful write of an event."""
 
     def dropped(self, *, reason: str) -> None:
-        """An event was dropped. `reason` is queue_full, spam, rejected, unreachable or invalid."""
+        """Count a dropped event. `reason` is queue_full, spam, rejected, unreachable or invalid."""
 
 
 class CacheView(Protocol):
@@ -86,7 +86,7 @@ class CacheView(Protocol):
 
     @property
     def store(self) -> Sized | CachedObjects:
-        """The objects."""
+        """The informer's cached objects."""
 
     @property
     def last_progress(self) -> float:
@@ -94,7 +94,7 @@ class CacheView(Protocol):
 
 
 class CachedObjects(Protocol):
-    """Anything that can list what it holds."""
+    """A cache that can list its objects."""
 
     def values(self) -> Collection[object]:
         """All objects."""

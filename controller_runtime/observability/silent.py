@@ -1,4 +1,4 @@
-"""Metrics that count nothing, as base classes for callers that count only some things. `SILENT` fits every protocol."""
+"""No-op metrics classes. Subclass one to record only some metrics, or use `SILENT` to record none."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from controller_runtime.observability.protocols import QueueView
 
 
 class SilentQueueMetrics:
-    """Implements `QueueMetrics` and keeps nothing."""
+    """A `QueueMetrics` that records nothing."""
 
     def attach(self, queue: QueueView) -> None:
         """Do nothing."""
@@ -25,7 +25,7 @@ class SilentQueueMetrics:
 
 
 class SilentControllerMetrics:
-    """Implements `ControllerMetrics` and keeps nothing."""
+    """A `ControllerMetrics` that records nothing."""
 
     def workers(self, count: int) -> None:
         """Do nothing."""
@@ -44,7 +44,7 @@ class SilentControllerMetrics:
 
 
 class SilentElectionMetrics:
-    """Implements `ElectionMetrics` and keeps nothing."""
+    """An `ElectionMetrics` that records nothing."""
 
     def leading(self, *, name: str, is_leader: bool) -> None:
         """Do nothing."""
@@ -54,7 +54,7 @@ class SilentElectionMetrics:
 
 
 class SilentEventMetrics:
-    """Implements `EventMetrics` and keeps nothing."""
+    """An `EventMetrics` that records nothing."""
 
     def written(self) -> None:
         """Do nothing."""

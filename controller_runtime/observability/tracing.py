@@ -136,7 +136,7 @@ class RequestSpans:
             }
 
     def started(self, method: str, resource: Resource | None, name: str | None, subresource: str | None) -> object:
-        """Start and return the span of a request, or return None outside a sampled span."""
+        """Start and return a span for the request. Return None if the current span is not sampled."""
         if not trace.get_current_span().get_span_context().trace_flags.sampled:
             return None
         attributes: dict[str, str | int] = {"http.request.method": method, **self._fixed}
@@ -155,7 +155,7 @@ class RequestSpans:
         )
 
     def finished(self, handle: object, outcome: int | BaseException, attempts: int) -> None:
-        """A request ended with a status or an exception."""
+        """End the request's span, and record the HTTP status or the exception on it."""
         if not isinstance(handle, trace.Span):
             return
         status = outcome if isinstance(outcome, int) else getattr(outcome, "status", None)

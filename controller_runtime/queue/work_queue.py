@@ -32,14 +32,14 @@ _SLACK = 64
 
 
 class Priority(IntEnum):
-    """Which keys are handed out first. Any integer works; these are the names in use."""
+    """The priority of a key. Workers receive keys with higher values first. Any other integer works too."""
 
     LOW = -100
-    """First list, resync."""
+    """For keys from an initial list or a resync."""
     NORMAL = 0
-    """An object changed."""
+    """For keys whose object changed."""
     HIGH = 100
-    """Deletions and deadlines."""
+    """For deletions and deadlines."""
 
 
 class QueueShutDown(Exception):  # noqa: N818 - not an error: the way a worker learns that there is no more work
@@ -47,12 +47,12 @@ class QueueShutDown(Exception):  # noqa: N818 - not an error: the way a worker l
 
 
 class Request(msgspec.Struct, frozen=True):
-    """A key that was handed to a worker."""
+    """A request to reconcile one key, as a worker receives it from the queue."""
 
     key: str
     """`name` or `namespace/name`."""
     triggers: tuple[str, ...] = ()
-    """Low-cardinality names of the causes: unique, in order of arrival, at most eight."""
+    """Short names for why the key was queued: at most eight, without duplicates, in order of arrival."""
     queue_seconds: float = 0.0
     """How long the key had been ready before a worker took it."""
 
@@ -66,9 +66,9 @@ class _Entry:
     due: float
     """The loop time at which the key is due, before `min_interval` is applied."""
     ticket: int = -1
-    """The number of the entry's current heap node; -1 while the key is being processed."""
+    """The ID of this entry's current heap node, or -1 while the key is being processed."""
     ready_order: int = -1
-    """Place among keys of the same priority; -1 until the key is ready."""
+    """The position among ready keys of the same priority, or -1 until the key is ready."""
     ready_since: float = math.nan
     triggers: dict[str, None] = field(default_factory=dict)
 
@@ -165,7 +165,10 @@ class WorkQueue:
         self.add(key, priority=priority, after=self._backoff.delay(failures), trigger=trigger)
 
     def forget(self, key: str) -> None:
-        """Reset the failure count of `key`, which would leak and delay a new object of that name (trap 22)."""
+        """Reset the failure count of `key`.
+
+        A count that is never reset leaks memory, and delays retries for a new object with the same name (trap 22).
+        """
         self._failures.pop(key, None)
 
     # -------------------------------------------------------------------------------------------- handing out
@@ -205,7 +208,7 @@ class WorkQueue:
             self._hand_out(now)
 
     def shut_down(self) -> None:
-        """Drop what is pending, wake every waiting `get` with QueueShutDown and ignore later adds. Idempotent."""
+        """Drop all pending keys, make every waiting `get` raise QueueShutDown, and ignore later adds. Idempotent."""
         self._shut_down = True
         if self._timer is not None:
             self._timer.cancel()
@@ -228,14 +231,14 @@ class WorkQueue:
         return self._failures.get(key, 0)
 
     def last_run_seconds(self, key: str) -> float:
-        """Return the duration of the last run of `key`, or 0 if it is no longer known.
+        """Return how many seconds `key` took to process last time, or 0 if that is no longer known.
 
-        For an adaptive `min_interval`.
+        A `min_interval` function can use this value to process slow keys less often.
         """
         return self._run_seconds.get(key, 0.0)
 
     def depths(self) -> Mapping[int, int]:
-        """Return the number of ready keys by priority. Empty on a standby, which has no workers."""
+        """Return the number of ready keys by priority. The result is empty without workers, as on a non-leader."""
         if not self._has_workers():
             return {}
         return Counter(node[3].priority for node in self._ready if node[2] == node[3].ticket)
@@ -295,7 +298,10 @@ class WorkQueue:
         return Request(entry.key, tuple(entry.triggers), waited)
 
     def _put_back(self, key: str) -> None:
-        """Requeue the key of a cancelled `get` with its position and triggers, merged with any later adds."""
+        """Requeue a key that a cancelled `get` had already received.
+
+        The key keeps its position and triggers. Any add of the same key in the meantime is merged into it.
+        """
         run = self._running.pop(key, None)
         if run is None or self._shut_down:
             return
@@ -332,7 +338,7 @@ class WorkQueue:
             return self._min_interval(key)
         except Exception:
             # A failing interval function must not block the key.
-            _logger.exception("the interval of %s/%s could not be computed", self.name, key)
+            _logger.exception("queue %s: the min_interval function failed for key %s", self.name, key)
             return 0.0
 
     def _set_timer(self) -> None:

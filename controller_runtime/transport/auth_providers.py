@@ -1,6 +1,7 @@
 """Credentials from a kubeconfig's `auth-provider`: `oidc`, which kubectl still supports, and `gcp`, which it dropped.
 
-kubernetes-asyncio serves `gcp`. It cannot serve `oidc`: it does not verify the issuer's certificate.
+The kubernetes-asyncio library handles `gcp`. This module implements `oidc` itself, because that library does not verify
+the issuer's certificate.
 """
 
 import base64
@@ -31,7 +32,7 @@ _ISSUER_TIMEOUT: Final = aiohttp.ClientTimeout(total=30.0)
 
 
 async def provider_credential(path: Path, user: str) -> Credential:
-    """Return the credential of a user of the kubeconfig. The file is read again: kubectl may have renewed its tokens.
+    """Return the credential of a kubeconfig user. Reread the file first, because kubectl may have renewed the tokens.
 
     Raises:
         ConfigError: the provider is unknown, or it has no valid token and cannot get one.
@@ -91,7 +92,7 @@ def _expiry(token: str) -> datetime | None:
 
 
 async def _refreshed(config: Mapping[str, str]) -> dict[str, str]:
-    """Exchange the refresh token; return the new tokens under the names that they have in a kubeconfig."""
+    """Get new tokens from the issuer with the refresh token. Return them under their kubeconfig field names."""
     missing = [name for name in ("refresh-token", "idp-issuer-url", "client-id") if not config.get(name)]
     if missing:
         raise ConfigError(f"it has no {missing[0]}; sign in again")
@@ -144,7 +145,10 @@ async def _ask(
 
 
 def _store(tokens: Mapping[str, str], path: Path, user: str) -> None:
-    """Write the tokens back, under kubectl's lock file. Many issuers accept each refresh token only once."""
+    """Save the renewed tokens in the kubeconfig, while holding kubectl's lock file.
+
+    They must be saved because many issuers accept each refresh token only once.
+    """
     lock, real = path.with_name(f"{path.name}.lock"), path.resolve()
     try:
         with contextlib.ExitStack() as cleanup:

@@ -27,12 +27,12 @@ PODS: Final = Resource("", "v1", "pods", "Pod", namespaced=True)
 
 
 class Client(Exchange):
-    """Sends requests to one API server, by resource and name. See `Exchange` for retries and fencing."""
+    """Sends requests to one API server, by resource and name. See `Exchange` for retries and the leadership check."""
 
     async def get(
         self, resource: Resource, name: str, *, namespace: str | None = None, timeout: float = DEFAULT_TIMEOUT
     ) -> bytes:
-        """Read one object, live."""
+        """Read one object from the API server, not from a cache."""
         return await self._call("GET", resource, name, None, namespace, timeout=timeout)
 
     async def list(
@@ -70,8 +70,8 @@ class Client(Exchange):
     ) -> bytes:
         """Create an object.
 
-        After a `TransportError` whose `sent` is None, the object may exist. Choose its name yourself so that you can
-        check.
+        If this method raises a `TransportError` whose `sent` is None, the object may have been created anyway. Set
+        `name` instead of `generateName`, so that you can check.
         """
         query = {"fieldManager": field_manager}
         return await self._call("POST", resource, None, None, namespace, body=body, query=query, timeout=timeout)

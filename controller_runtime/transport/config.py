@@ -49,14 +49,14 @@ class ClientConfig:
     """
 
     server: str
-    """`https://host:port`, with a path if it is served under one."""
+    """The API server's URL: `https://host:port`, optionally followed by a path prefix."""
     ca_file: Path | None = None
     """The PEM file of the CAs to trust. Without `ca_file` and `ca_pem`, the system's CAs are used."""
     ca_pem: str | None = None
     insecure: bool = False
     """Skip verification of the server's certificate."""
     server_name: str | None = None
-    """The name to expect in the certificate, if it is not the host's."""
+    """The name to expect in the server's certificate, if it differs from the host name in `server`."""
     cert_file: Path | None = None
     key_file: Path | None = None
     cert_pem: str | None = None
@@ -72,13 +72,13 @@ class ClientConfig:
     proxy: str | None = field(default=None, repr=False)
     """The URL of an HTTP, HTTPS or SOCKS 5 proxy."""
     namespace: str | None = None
-    """The namespace of the context or of the pod; a hint for callers, not used by the client."""
+    """The namespace of the kubeconfig context or of the pod. Callers can use it as a default; the client ignores it."""
     compression: bool = True
     """Whether large responses may be compressed."""
     request_timeout: float | None = None
-    """Seconds that replace the deadline of every request; `math.inf` for no deadline."""
+    """If set, this timeout in seconds replaces the timeout of every request. `math.inf` means no timeout."""
     attended: bool = False
-    """`refresh` may wait for a user to sign in. That time does not count against a request's deadline."""
+    """Whether `refresh` may wait for a user to sign in. That wait does not count against a request's timeout."""
 
 
 class Credentials:
@@ -122,7 +122,7 @@ class Credentials:
         return self._header
 
     async def rejected(self, header: str | None) -> bool:
-        """Renew the credential after `header` got a 401. Return whether a retry can help."""
+        """Renew the credential after a request with this `header` got a 401. Return whether a retry can help."""
         if not self.renewable:
             return False
         async with self._renewing:
@@ -153,7 +153,7 @@ class Credentials:
         try:
             token = path.read_text(encoding="utf-8").strip()
         except OSError as error:
-            _logger.warning("token file %s: %s; the last token stays in use", path, error)
+            _logger.warning("cannot read the token file %s: %s; the last token stays in use", path, error)
             token = ""
         now = self._clock.monotonic()
         if token:
@@ -202,7 +202,7 @@ class Trust:
         return self._context
 
     def suspect(self) -> None:
-        """Reread the files before the next connection, because the last one failed."""
+        """Reread the certificate files before the next connection. Call this method after a connection has failed."""
         self._next_look = 0.0
 
     def _look(self, now: float) -> None:
@@ -220,7 +220,9 @@ class Trust:
             if self._context is None:
                 raise ConfigError(f"TLS files for {config.server}: {error}") from error
             # A rotation may be in progress: keep the old context and check again soon.
-            _logger.warning("TLS files for %s: %s; the last ones stay in use", config.server, error)
+            _logger.warning(
+                "cannot reload the TLS files for %s: %s; keeping the previous certificates", config.server, error
+            )
             self._next_look = now + 1.0
             return
         self._made_of = made_of
@@ -240,7 +242,10 @@ def check_trust(config: ClientConfig) -> None:
 
 
 def _pems(config: ClientConfig, answered: tuple[str, str] | None) -> tuple[str | None, tuple[str, str] | None]:
-    """Read the authorities, and the client certificate and key. Those of a credential plugin take precedence."""
+    """Return the CA certificates, and the client certificate with its key, as PEM text.
+
+    `answered` is a certificate and key from a credential plugin. It takes precedence over the configured ones.
+    """
     authorities = _read(config.ca_file, config.ca_pem)
     if authorities is not None and not _CERTIFICATE.search(authorities):
         # An empty CA must not fall back to the system's CAs.
@@ -252,7 +257,10 @@ def _pems(config: ClientConfig, answered: tuple[str, str] | None) -> tuple[str |
 
 
 def _read(file: Path | None, text: str | None) -> str | None:
-    """Comments in a PEM file may be in any encoding."""
+    """Return the content of `file`, or `text` if there is no file.
+
+    Invalid UTF-8 is replaced, because comments in a PEM file may be in any encoding.
+    """
     return file.read_text(encoding="utf-8", errors="replace") if file else text
 
 
@@ -281,14 +289,14 @@ def make_tls_context(
 
 
 class _Context(ssl.SSLContext):
-    """A context that can set the server name itself: the SOCKS connector ignores a request's `server_hostname`."""
+    """A TLS context that sets the server name itself, because the SOCKS connector ignores `server_hostname`."""
 
     server_name: str | None = None
 
     def wrap_bio(  # type: ignore[override]
         self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *, server_hostname: str | None = None, **options: Any
     ) -> ssl.SSLObject:
-        """Start TLS on a connection of asyncio."""
+        """Start TLS on an asyncio connection, using `server_name` as the host name if it is set."""
         return super().wrap_bio(incoming, outgoing, server_hostname=self.server_name or server_hostname, **options)
 
 

@@ -105,7 +105,10 @@ class CredentialPlugin:
             raise self._error(f"cannot be started: {error}") from error
 
     async def _end(self, child: asyncio.subprocess.Process) -> None:
-        """Kill and reap what is left. An attended plugin's children stay: one may be the user's browser."""
+        """Kill the plugin's process if it is still running, and wait for it to exit.
+
+        Its child processes are killed too, unless the plugin is `attended`: one of them may be the user's browser.
+        """
         with contextlib.suppress(ProcessLookupError):
             if self.attended:
                 child.kill()

@@ -119,13 +119,13 @@ class NotFound(Absent):
 
 
 class NotServed(Absent):
-    """404 that says nothing about the object: a proxy's error page, or a resource that is not served."""
+    """404 that does not prove that the object is missing: it came from a proxy, or the resource is not served."""
 
 
 class Conflict(ApiError):  # noqa: N818
     """409: the object changed since it was read, or a precondition failed.
 
-    Read it live before trying again (trap 35).
+    Read the object from the API server, not from a cache, before you retry (trap 35).
     """
 
     reasons = ("Conflict",)
@@ -224,4 +224,7 @@ class TransportError(Exception):
 
 
 class ConfigError(Exception):
-    """The cluster's address or credentials are missing or unreadable. A running client raises `TransportError`."""
+    """The cluster's address or credentials are missing or unreadable.
+
+    If this happens during a request, the client raises `TransportError` instead.
+    """

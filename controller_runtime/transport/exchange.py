@@ -1,4 +1,4 @@
-"""One HTTP exchange with the API server: credentials, TLS, retries, deadlines, and the fence before each write.
+"""Sends HTTP requests to the API server, handling credentials, TLS, retries, deadlines and the leadership check.
 
 aiohttp uses HTTP/1.1, which has no pings, so TCP keepalive and deadlines detect dead connections. `Client` adds the
 API's verbs.
@@ -63,13 +63,13 @@ class WriteFence(Protocol):
 
 
 class RequestObserver(Protocol):
-    """Sees every request, for tracing."""
+    """Is notified when each request starts and ends, for tracing."""
 
     def started(self, method: str, resource: Resource | None, name: str | None, subresource: str | None) -> object:
         """Called when a request begins. The returned handle is passed to `finished`."""
 
     def finished(self, handle: object, outcome: int | BaseException, attempts: int) -> None:
-        """A request ended with an HTTP status or an exception after `attempts` attempts."""
+        """Called when a request ends. `outcome` is its HTTP status or exception, after `attempts` attempts."""
 
 
 class Response(msgspec.Struct, frozen=True):
@@ -82,7 +82,7 @@ class Response(msgspec.Struct, frozen=True):
 
 @dataclass(slots=True, eq=False)
 class _Pool:
-    """A session and the number of its requests in progress. A retired pool closes after its last request."""
+    """An HTTP session and its number of requests in progress. Once `retired`, it closes when its last request ends."""
 
     session: aiohttp.ClientSession
     users: int = 0
@@ -190,9 +190,10 @@ class Exchange:
         return _Pool(self._open_session(limit=self._max_in_flight, read_bufsize=2**18))
 
     async def _doubt(self, used: "_Pool") -> None:
-        """Handle a timeout, which may mean that other connections are dead too (LIF-2a).
+        """Replace connections after a request timed out, because other connections may be dead too (LIF-2a).
 
-        Retire the request's pool, and close watches that have been silent for a while, so that they reconnect.
+        New requests use a new connection pool. Watches that have been silent for a while are closed, so that they
+        reconnect.
         """
         pool = self._requests
         if pool is used:  # else another request has already replaced the pool
@@ -394,7 +395,7 @@ def _in_words(error: BaseException) -> str:
 
 
 class _FencedBody(aiohttp.BytesPayload):
-    """The body of a write, which checks the fence again just before its bytes are sent.
+    """The body of a write. It checks again that this process may write, just before its bytes are sent.
 
     Connecting takes time, especially with TLS, and the process can be suspended past its lease meanwhile. The server
     does not execute a request whose body never arrives.
@@ -406,7 +407,7 @@ class _FencedBody(aiohttp.BytesPayload):
         self.refusal: Exception | None = None
 
     async def write_with_length(self, writer: AbstractStreamWriter, content_length: int | None) -> None:
-        """Check the fence, then write the body."""
+        """Check that this process may still write, then send the body."""
         try:
             self._fence.check()
         except Exception as error:

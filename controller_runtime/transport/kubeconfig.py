@@ -57,11 +57,11 @@ async def load_config(
     command: bool = False,
     attended: bool | None = None,
 ) -> ClientConfig:
-    """Load the configuration from a kubeconfig, or from where one is usually found.
+    """Load the cluster's address and credentials from the given kubeconfig, or from the default locations.
 
-    Without a path, a controller tries `KUBECONFIG`, the pod's service account and `~/.kube/config`, in that order.
-    A `command` tries the service account last, like kubectl. `attended` lets a credential plugin prompt the user; by
-    default it may if standard error is a terminal.
+    Without a path, this function tries `KUBECONFIG`, the pod's service account and `~/.kube/config`, in that order.
+    With `command`, for a command-line tool, it tries the service account last, like kubectl. `attended` lets a
+    credential plugin prompt the user. By default, prompts are allowed if standard error is a terminal.
 
     Raises:
         ConfigError: no configuration was found, or it cannot be used.
@@ -106,7 +106,7 @@ def _searched(kubeconfig: Path | None) -> str:
 
 
 def _files(kubeconfig: Path | None) -> list[Path]:
-    """Return the files that exist. Missing ones are skipped, except for an explicit path."""
+    """Return the kubeconfig files that exist. Raise ConfigError if an explicitly given path does not exist."""
     names = [str(kubeconfig)] if kubeconfig and os.path.exists(kubeconfig) else _searched(kubeconfig).split(os.pathsep)  # noqa: PTH110
     # `os.path` does not raise for a missing home directory, or for one that may not be entered.
     found = [Path(name) for name in map(os.path.expanduser, names) if os.path.exists(name)]  # noqa: PTH110
@@ -124,7 +124,7 @@ def _prefers_pod() -> bool:
 
 
 def _of_service_account(*, with_token: bool) -> Kubeconfig:
-    """Describe the pod's service account as a kubeconfig. The token stays a file, since the kubelet replaces it."""
+    """Build a kubeconfig for the pod's service account. It refers to the token by path, as the kubelet rotates it."""
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
     token, namespace = SERVICE_ACCOUNT / "token", SERVICE_ACCOUNT / "namespace"
     if not token.is_file():
@@ -225,7 +225,7 @@ def _warn_if_unprotected(config: ClientConfig) -> None:
 
 
 def _server(text: str) -> tuple[str, str | None]:
-    """Return the server's URL, and the `Authorization` header for a user and password in it."""
+    """Split a server address into its URL and, if the address has a user name, a basic `Authorization` header."""
     try:
         parts = urlsplit(text if "://" in text else f"http://{text}")
         usable = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0

@@ -115,7 +115,7 @@ class _File(msgspec.Struct, rename="kebab"):
 
 
 def merge_files(paths: Iterable[Path]) -> Kubeconfig:
-    """Read the files. The first file that sets the current context, or defines a name, wins.
+    """Read and merge kubeconfig files. If several set the current context or define the same name, the first wins.
 
     Raises:
         ConfigError: a file cannot be read or is not a kubeconfig.

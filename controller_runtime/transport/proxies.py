@@ -11,7 +11,7 @@ import aiohttp_socks
 from controller_runtime.transport.errors import ConfigError
 
 SOCKS_ERRORS: Final = (aiohttp_socks.ProxyError, aiohttp_socks.ProxyConnectionError, aiohttp_socks.ProxyTimeoutError)
-"""Raised before a request is sent. They are not subclasses of aiohttp's errors."""
+"""The errors of a SOCKS proxy. They occur before a request is sent, and are not subclasses of aiohttp's errors."""
 _PORTS: Final = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
 _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 

@@ -1,4 +1,4 @@
-"""Decides when a rejected request is retried: the server asked for it, and repeating it is safe (trap 34)."""
+"""Decides whether to retry a rejected request: only if the server asks for a retry and it is safe (trap 34)."""
 
 import re
 from email.utils import parsedate_to_datetime

@@ -6,7 +6,7 @@ from typing import Final
 
 _WARNING: Final = re.compile(r'(\d{3}) \S+ "((?:[^"\\]|\\.)*)"')
 _PERSISTENT: Final = "299"
-"""The only code that Kubernetes uses. Caches and proxies add others."""
+"""The only warning code that Kubernetes uses. Warnings with other codes come from caches and proxies."""
 
 
 def warnings_of(headers: Iterable[str]) -> Iterator[str]:

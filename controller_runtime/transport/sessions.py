@@ -22,7 +22,10 @@ A request sent on a closing connection has an unknown outcome.
 SILENT_SECONDS: Final = 20.0
 """When a request times out, watches that have been silent for this long are closed."""
 GATHER_SECONDS: Final = 0.05
-"""How long a watch batches small chunks. Bursts of changes are merged into one reconcile for as long anyway."""
+"""How long a watch collects small chunks before reading them.
+
+This adds little delay, because a burst of changes is merged into one reconcile for the same length of time.
+"""
 _LARGE_CHUNK: Final = 64 * 1024
 _CAN_GATHER: Final = sys.platform == "linux"  # other systems do not wake the reader when SO_RCVLOWAT is lowered
 
@@ -30,9 +33,9 @@ _CAN_GATHER: Final = sys.platform == "linux"  # other systems do not wake the re
 class Pace:
     """Rate-limits the opening of watches: an initial burst, then one every ten milliseconds.
 
-    Each needs a TLS handshake, and many open together after an outage or when a new leader drains hundreds of nodes. On
-    two busy cores, 500 concurrent handshakes blocked the loop, and with it the lease, for four seconds, and half of
-    them timed out.
+    Each watch needs a TLS handshake, and many open together after an outage or when a new leader drains hundreds of
+    nodes. On two busy cores, 500 concurrent handshakes blocked the event loop and the lease renewal for four seconds,
+    and half of the handshakes timed out.
     """
 
     GAP: Final = 0.01
@@ -91,7 +94,7 @@ class Stream:
         self._socket = transport.get_extra_info("socket") if transport is not None and _CAN_GATHER else None
 
     async def chunk(self) -> bytes:
-        """Return the next bytes. They are empty at the end of the stream, and after `close_if_silent` closed it.
+        """Return the next bytes of the stream. The result is empty if the stream ended or `close_if_silent` closed it.
 
         Raises:
             TransportError: the connection broke.

@@ -12,7 +12,10 @@ HEALTHY_SECONDS = 120.0
 ABSENT = Doubling(first=1.0, longest=10.0)
 """The backoff after a 403 or 404. A starting API server denies all requests for up to a second while it loads roles."""
 RESUME_SECONDS = 0.1
-"""The delay after a watch that delivered changes and was then cut. It gets up to 100% jitter and never doubles."""
+"""The delay before reopening a watch that delivered changes and then broke. Up to 100% jitter is added.
+
+Unlike the other delays, this one never doubles.
+"""
 LONGEST_WISH_SECONDS = 60.0
 """The longest `Retry-After` that a watch honours."""
 
@@ -34,10 +37,10 @@ class WatchBackoff:
         self._failures: Counter[tuple[Fault, bool]] = Counter()
 
     def resume_delay(self) -> float:
-        """Return the delay in seconds after a watch that made progress and was cut.
+        """Return the seconds to wait before reopening a watch that delivered changes and then broke.
 
-        It is short because a busy API server closes a watch whose buffer is full. A longer delay means a larger
-        backlog, which gets the next watch closed sooner (trap 15).
+        The delay is short because a busy API server closes a watch whose buffer is full. After a longer delay, more
+        changes would be waiting, so the server would close the next watch even sooner (trap 15).
         """
         return RESUME_SECONDS * (1.0 + self._rng.random())
 

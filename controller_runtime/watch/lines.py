@@ -6,7 +6,7 @@ line are joined only once.
 
 
 class LineSplitter:
-    """Feed it chunks, get whole lines."""
+    """Collects chunks of bytes and returns the complete lines in them."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []

@@ -19,9 +19,9 @@ class Fault(StrEnum):
     """Why a request or a stream failed, grouped by the way to recover. The values are metric labels."""
 
     EXPIRED = "expired"
-    """410 in either form: the version is too old. List again (traps 2, 3)."""
+    """A 410 response or ERROR event: the resourceVersion is too old. Recover by listing again (traps 2, 3)."""
     AHEAD = "too_large_resource_version"
-    """The server is behind the requested version. List without a version (trap 12)."""
+    """The requested resourceVersion is newer than the server's. Recover by listing without a version (trap 12)."""
     BUSY = "busy"
     """429, or no connection. Repeat the request later, because a relist would add load (trap 13)."""
     UNSUPPORTED = "streaming_unsupported"
@@ -37,7 +37,7 @@ class Fault(StrEnum):
 
 
 RELIST_AFTER_FAULTS = 3
-"""Relist after this many consecutive unclassified failures at one version."""
+"""List again after this many consecutive `Fault.OTHER` failures of a watch at the same resourceVersion."""
 PAGES_AFTER_FAULTS = 3
 """Use a paged list after this many consecutive failed streaming lists."""
 
@@ -57,14 +57,16 @@ class Empty(msgspec.Struct, frozen=True):
     paged: bool = True
     """False after a continue token has expired. The list is then fetched in one request."""
     faults: int = 0
-    """Streaming lists that failed in a row."""
+    """The number of consecutive streaming lists that failed."""
 
 
 class Streaming(msgspec.Struct, frozen=True):
-    """A streaming list is in progress. Objects arrive unordered and are committed at the end mark (traps 9, 10).
+    """A streaming list is in progress. Objects arrive in any order, followed by an end-of-list bookmark.
 
-    Next: `Watching` at the mark's version, on the same stream; `Empty` if the stream is cut; `Listing` if it is
-    rejected or stalls.
+    The objects enter the cache only when that bookmark arrives (traps 9, 10).
+
+    Next: `Watching` from the bookmark's version, on the same stream; `Empty` if the stream breaks; `Listing` if the
+    request is rejected or stalls.
     """
 
     asked: str
@@ -72,7 +74,7 @@ class Streaming(msgspec.Struct, frozen=True):
 
 
 class Listing(msgspec.Struct, frozen=True):
-    """A paged list is in progress. Objects are committed after the last page (trap 8).
+    """A paged list is in progress. Its objects enter the cache only after the last page (trap 8).
 
     Next: `Watching` after the last page; `Empty` if a page fails.
     """
@@ -85,7 +87,8 @@ class Listing(msgspec.Struct, frozen=True):
 class Watching(msgspec.Struct, frozen=True):
     """The cache is complete, and changes are watched from `version`.
 
-    Next: `Watching` after each event, bookmark, cut or timeout; `Empty` if the version is too old or failures repeat.
+    Next: `Watching` after each event, bookmark, broken stream or timeout; `Empty` if the version is too old or failures
+    repeat.
     """
 
     version: str
@@ -102,7 +105,7 @@ State: TypeAlias = Empty | Streaming | Listing | Watching
 
 
 class Start(msgspec.Struct, frozen=True):
-    """The reflector was started, or a pause is over."""
+    """The input that starts a list: the reflector was started, or its backoff has ended."""
 
 
 class Item(msgspec.Struct, frozen=True):
@@ -112,7 +115,7 @@ class Item(msgspec.Struct, frozen=True):
 
 
 class Bookmark(msgspec.Struct, frozen=True):
-    """A BOOKMARK event; `end_of_list` if it marks the end of a streaming list."""
+    """A BOOKMARK event. `end_of_list` is true if the event marks the end of a streaming list."""
 
     version: str
     end_of_list: bool = False
@@ -126,7 +129,7 @@ class Page(msgspec.Struct, frozen=True):
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """The stream ended normally, and not right after it was opened."""
+    """The stream ended normally. A stream that ends right after it was opened is reported as `Failed` instead."""
 
 
 class Failed(msgspec.Struct, frozen=True):
@@ -146,11 +149,11 @@ class Begin(msgspec.Struct, frozen=True):
 
 
 class Stage(msgspec.Struct, frozen=True):
-    """Put the event's object, or the page's, into the new list."""
+    """Add the objects of the last event or page to the list that is being collected."""
 
 
 class Discard(msgspec.Struct, frozen=True):
-    """Throw the new list away."""
+    """Discard the incomplete list that is being collected."""
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -164,13 +167,13 @@ class Apply(msgspec.Struct, frozen=True):
 
 
 class Pause(msgspec.Struct, frozen=True):
-    """Wait for the backoff of `fault`."""
+    """Wait before the next request. The delay depends on the kind of failure in `fault`."""
 
     fault: Fault
 
 
 class FetchPage(msgspec.Struct, frozen=True):
-    """Request a page: the first one not older than `version`, others by `continue_`."""
+    """Request one page of a list. The first page must not be older than `version`; later pages use `continue_`."""
 
     version: str
     continue_: str = ""
@@ -178,7 +181,7 @@ class FetchPage(msgspec.Struct, frozen=True):
 
 
 class OpenStream(msgspec.Struct, frozen=True):
-    """Open a watch at `version`. With `initial`, it first sends the existing objects and an end mark."""
+    """Open a watch at `version`. With `initial`, the server first sends all objects and an end-of-list bookmark."""
 
     version: str
     initial: bool = False
@@ -281,5 +284,8 @@ def _watching(state: Watching, happened: Input) -> tuple[State, Effects]:
 
 
 def _version_after(fault: Fault, asked: str) -> str:
-    """Return the version for the next list: none if this one was too old or too new, or the resource was absent."""
+    """Return the resourceVersion to request in the next list, after a list at `asked` failed.
+
+    The result is empty, which means the latest, if `asked` was too old or too new, or the resource was unavailable.
+    """
     return "" if fault in (Fault.EXPIRED, Fault.AHEAD, Fault.ABSENT) else asked

@@ -17,7 +17,7 @@ _OPEN, _CLOSE = b"[{", b"]}"
 
 
 def parts(raw: bytes | msgspec.Raw) -> Iterator[tuple[str, bytes]]:
-    """Yield the name and raw bytes of each member of an object, or of each array element with an empty name.
+    """Yield the name and raw bytes of each member of a JSON object. For an array, yield each element with the name "".
 
     Never raises. For invalid JSON it yields whatever looks like a member.
     """

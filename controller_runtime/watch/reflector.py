@@ -52,13 +52,13 @@ DEADLINE_MARGIN = 10.0
 SILENCE = 120.0
 """A watch that is silent for this many seconds is dead, if the server sends bookmarks.
 
-They come about once a minute (LIF-2a).
+Bookmarks arrive about once a minute (LIF-2a).
 """
 LIST_STALL = 30.0
 """A streaming list is abandoned after this many seconds of silence."""
 LIST_TIMEOUT = 120.0
 SHORT_WATCH_SECONDS = 1.0
-"""A watch that ends sooner counts as failed (trap 15)."""
+"""A watch that ends within this many seconds of being opened counts as failed (trap 15)."""
 TURN_SECONDS = 0.01
 """The longest time to work before yielding to other tasks."""
 _END_OF_LIST = "k8s.io/initial-events-end"
@@ -87,7 +87,7 @@ class WatchClient(Protocol):
 
 
 class HasMetadata(Protocol):
-    """An object with a version."""
+    """An object whose metadata has a resourceVersion."""
 
     @property
     def metadata(self) -> "HasVersion":
@@ -174,7 +174,7 @@ def _page(body: bytes) -> _Page:
 
 
 class Reflector(Generic[Decoded]):
-    """Keeps a sink's cache up to date for as long as `run` runs."""
+    """Lists and watches one resource, and passes the objects and their changes to a `Sink` while `run` runs."""
 
     def __init__(
         self,
@@ -224,7 +224,7 @@ class Reflector(Generic[Decoded]):
         self._absent = False
         self._turn_ends = 0.0
         self.last_progress = self._clock.monotonic()
-        """When the server last sent anything (event, bookmark, page), by the clock's `monotonic`."""
+        """The monotonic time at which the server last sent an event, a bookmark or a page."""
 
     async def run(self) -> None:
         """List and watch until cancelled.
@@ -337,7 +337,7 @@ class Reflector(Generic[Decoded]):
                 return end
 
     async def _receive(self) -> Input | None:
-        """Wait for more lines and return None, or return how the stream ended."""
+        """Read more data from the stream and return None. If the stream has ended, return `Ended` or `Failed`."""
         stream = self._stream
         if stream is None:
             return self._failed(Fault.CUT, "no stream is open")
@@ -390,7 +390,10 @@ class Reflector(Generic[Decoded]):
         return Item(item.metadata.resource_version)
 
     def _apply(self) -> None:
-        """Put the event's object into the cache. An event that is only repeated does not advance the watch."""
+        """Put the last event's object into the cache.
+
+        An event at the resourceVersion from which the watch was opened is a repeat, and does not count as progress.
+        """
         assert self._current is not None
         kind, item = self._current
         self._has_advanced = item.metadata.resource_version not in ("", self._opened_version)

@@ -33,7 +33,7 @@ from controller_runtime.transport import (
 _logger = logging.getLogger(__name__)
 _GROUP: Final = "admissionregistration.k8s.io"
 INJECTORS: Final = ("cert-manager.io/inject-", "service.beta.openshift.io/inject-cabundle")
-"""An annotation with one of these prefixes hands the bundle to an injector."""
+"""An annotation with one of these prefixes means that another tool, such as cert-manager, manages the CA bundle."""
 _RETRY: Final = Doubling(first=2.0, longest=30.0)
 CONFIGURATIONS: Final = (
     Resource(_GROUP, "v1", "mutatingwebhookconfigurations", "MutatingWebhookConfiguration", namespaced=False),
@@ -70,13 +70,16 @@ class Configuration(msgspec.Struct, frozen=True, gc=False):
 
 
 class CaBundle:
-    """Maintains the bundle in webhooks that call `service` in `namespace`, in configurations selected by `label`."""
+    """Keeps `caBundle` up to date in the webhooks that call `service` in `namespace`.
+
+    Only webhook configurations that match the selector `label` are changed.
+    """
 
     def __init__(self, client: Client, *, label: str, service: str, namespace: str, clock: Clock) -> None:
         self.informers: list[Informer[Configuration]] = [
             Informer(client, each, Configuration, label_selector=label, clock=clock) for each in CONFIGURATIONS
         ]
-        """The caller must run these informers too."""
+        """The informers for the webhook configurations. The caller must run them in addition to `run`."""
         self._client = client
         self._service = ServiceReference(service, namespace)
         self._clock = clock
@@ -86,7 +89,7 @@ class CaBundle:
             informer.store.subscribe(lambda _change: self._changed.set())
 
     def publish(self, bundle: bytes) -> None:
-        """Set the bundle to publish."""
+        """Set the CA certificates that `run` writes to the webhook configurations."""
         self._bundle = base64.b64encode(bundle).decode()
         self._changed.set()
 
@@ -136,7 +139,10 @@ class CaBundle:
 
 
 def patch_of(configuration: Configuration, service: ServiceReference, bundle: str) -> Iterator[dict[str, Any]]:
-    """Yield the JSON patch operations that set the bundle where it differs. Yield none if an injector manages it."""
+    """Yield the JSON patch operations that update `caBundle` in the webhooks that call `service`.
+
+    Yield nothing if another tool, such as cert-manager, manages the configuration's CA bundle.
+    """
     if any(each.startswith(INJECTORS) for each in configuration.metadata.annotations):
         return
     for index, webhook in enumerate(configuration.webhooks or ()):

@@ -1,8 +1,8 @@
 """The HTTP side of webhooks: handlers by path, and a defined response to every request (ADM-26, traps 41 to 43).
 
-A readable review always gets a review in response. If its handler fails or times out, the request is denied with the
-reason. Any other body gets a 4xx with one sentence, which the API server shows to the user. Add `routes()` to an HTTP
-server.
+A valid AdmissionReview always gets an AdmissionReview in response. If the handler fails or times out, the request is
+denied with the reason. Any other body gets a 4xx with one sentence, which the API server shows to the user. Add
+`routes()` to an HTTP server.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from controller_runtime.webhook.review import (
 
 _logger = logging.getLogger(__name__)
 Handler = Callable[[AdmissionRequest], Awaitable[Admitted]]
-"""Decides on one review. It must have no side effects, and may be called more than once for an object."""
+"""Allows or denies one admission request. It must have no side effects, because it may be called repeatedly."""
 
 MAX_BODY: Final = 3 * 1024 * 1024
 """The largest review in bytes (ADM-26): the old and the new object, each at etcd's size limit."""
@@ -40,20 +40,20 @@ _MARGIN: Final = 0.1
 
 
 class WebhookMetrics(Protocol):
-    """Counts of one process's webhooks."""
+    """Records the metrics of one process's webhooks."""
 
     def served(self, path: str) -> None:
-        """A webhook is served at this path."""
+        """Create the metric series for the webhook at this path."""
 
     def begun(self, path: str) -> None:
-        """A request came in."""
+        """Record that an admission request arrived."""
 
     def answered(self, path: str, code: int, seconds: float) -> None:
-        """A response with this HTTP status was sent."""
+        """Record the HTTP status and the duration of a finished admission request."""
 
 
 class Webhooks:
-    """The handlers of a process, by path. Add all before the server starts."""
+    """The webhook handlers of a process, by URL path. Add all handlers before the server starts."""
 
     def __init__(self, *, metrics: WebhookMetrics | None = None) -> None:
         self._handlers: dict[str, Handler] = {}

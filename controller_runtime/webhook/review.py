@@ -14,7 +14,7 @@ import msgspec
 API_VERSION: Final = "admission.k8s.io/v1"
 KIND: Final = "AdmissionReview"
 _MOST_WARNING_CHARACTERS: Final = 4096
-"""The total for all warnings of a response. The API server truncates the rest."""
+"""The limit on the total length of a response's warnings. The API server truncates anything beyond it."""
 
 
 class Operation(StrEnum):
@@ -31,7 +31,7 @@ class ReviewError(ValueError):
 
 
 class GroupVersionKind(msgspec.Struct, frozen=True):
-    """A kind, as the review spells it."""
+    """The API group, version and kind of the object in an admission request."""
 
     group: str = ""
     version: str = ""
@@ -49,7 +49,7 @@ class UserInfo(msgspec.Struct, frozen=True):
 Fields = dict[str, msgspec.Raw]
 """An object's fields by name, each as the JSON text that came in."""
 _Value = Fields | list[Any] | str | int | float | bool | None
-"""Any value in place of an object. It is checked later, so that the handler can report the error to the user."""
+"""Any JSON value where an object is expected. The type is checked later, so the handler can report the error."""
 _UNREADABLE: Final = (msgspec.MsgspecError, ValueError, RecursionError)
 """The exceptions that decoding untrusted JSON can raise."""
 
@@ -83,11 +83,11 @@ class AdmissionRequest(msgspec.Struct, frozen=True, rename="camel", dict=True):
         return _fields(self.old_object, "oldObject")
 
     def new(self) -> dict[str, Any] | None:
-        """`new_fields`, decoded. Raises ReviewError if something in it cannot be read."""
+        """Return the decoded proposed object, or None on DELETE. Raises ReviewError if a field is unreadable."""
         return self._new
 
     def old(self) -> dict[str, Any] | None:
-        """`old_fields`, decoded. Raises ReviewError if something in it cannot be read."""
+        """Return the decoded stored object, or None on CREATE. Raises ReviewError if a field is unreadable."""
         return self._old
 
     @cached_property
@@ -140,7 +140,7 @@ class Admitted:
     causes: tuple[Cause, ...] = ()
     warnings: tuple[str, ...] = ()
     audit: Mapping[str, str] = field(default_factory=dict)
-    """Short keys (the API server puts the webhook's name before them) and values for the audit log."""
+    """Annotations for the audit log. The API server prefixes each key with the webhook's name."""
     operations: tuple[Mapping[str, Any], ...] = ()
     """A JSON patch of the object."""
 
@@ -164,7 +164,10 @@ def deny(
     warnings: Sequence[str] = (),
     audit: Mapping[str, str] | None = None,
 ) -> Admitted:
-    """Deny the request. The user's client receives `code` and `reason`; kubectl lists `causes` for `Invalid` (422)."""
+    """Deny the request. The user's client receives `code` and `reason`.
+
+    kubectl lists `causes` if the reason is `Invalid` (422).
+    """
     return Admitted(
         allowed=False,
         message=message,
@@ -211,7 +214,7 @@ def decode_review(body: bytes) -> AdmissionRequest:
 
 
 def _named(request: AdmissionRequest) -> AdmissionRequest:
-    """Fill in the name from the object. The API server omits it in the reviews for a deleted collection."""
+    """Fill in a missing request name from its object. The API server omits the name when a collection is deleted."""
     found = request.old_object if request.object is None else request.object
     if not isinstance(found, dict) or "metadata" not in found:
         return request

@@ -254,7 +254,7 @@ async def test_a_worker_that_would_outlive_the_lease_ends_the_process_before_it_
         election.lose()
         await asyncio.sleep(120)
     assert exited_at == [14.75]
-    assert "still running although the lease is lost: stubborn" in caplog.text
+    assert "the lease was lost and these tasks did not stop in time: stubborn" in caplog.text
 
 
 @looptime
