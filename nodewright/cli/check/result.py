@@ -1,5 +1,6 @@
 """The input and the result of a check."""
 
+import shlex
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -58,7 +59,10 @@ class Installation:
     def reinstall(self) -> Fix:
         """The fix for objects that are missing or outdated."""
         image = self.pod_spec["containers"][0]["image"] if self.pod_spec else "IMAGE"
+        variables = self.pod_spec["containers"][0].get("env") or () if self.pod_spec else ()
+        agent = next((each.get("value") for each in variables if each["name"] == "AGENT_IMAGE"), None) or "AGENT_IMAGE"
+        images = f"--image {shlex.quote(image)} --agent-image {shlex.quote(agent)}"
         return Fix(
             "apply the installation again, with Helm or kustomize if you use them, or with:",
-            f"nodewright manifests -n {self.namespace} --image {image} | kubectl apply --server-side -f -",
+            f"nodewright manifests -n {self.namespace} {images} | kubectl apply --server-side -f -",
         )

@@ -65,6 +65,8 @@ def manifests(
     if "." in namespace or not (keys.is_dns_subdomain(namespace) and keys.is_label_value(namespace)):
         problem = f"{namespace!r} is not a namespace name; use up to 63 lower-case letters, digits and hyphens"
         raise typer.BadParameter(problem, param_hint="--namespace")
+    if agent_image is None:
+        typer.echo("note: this project does not publish the default agent image; see --agent-image", err=True)
     objects = installation(image=image, agent_image=agent_image, namespace=namespace)
     if flags.output is Output.JSON:
         sys.stdout.write(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}, indent=2) + "\n")

@@ -103,6 +103,14 @@ def test_check_counts_ready_replicas_and_respects_settings(installed, ready, ver
     assert (results["Operator"], results["Leader"], results["Webhooks"]) == (verdict, "skipped", "skipped")
 
 
+def test_the_command_that_reinstalls_keeps_both_images(installed):
+    """CLI-21"""
+    objects = installation(image="r.example/operator:1", agent_image="r.example/agent:2")
+    listed = {"items": [each | {"status": {"readyReplicas": 2}} for each in objects if each["kind"] == "Deployment"]}
+    installed.answers["/deployments"] = Response(200, json.dumps(listed).encode())
+    assert "--image r.example/operator:1 --agent-image r.example/agent:2 |" in installed.run("check -o json").out
+
+
 def test_a_check_that_is_forbidden_or_fails_does_not_stop_the_others(installed):
     lease(installed)
     installed.forbidden |= {"customresourcedefinitions", "subjectaccessreviews"}

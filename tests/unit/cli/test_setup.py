@@ -63,6 +63,11 @@ def test_the_images_and_the_namespace_are_set_everywhere(world):
     assert {"name": "AGENT_IMAGE", "value": "a/b:2"} in container["env"]
 
 
+def test_manifests_notes_that_the_default_agent_image_is_not_published(world):
+    without, given = (world.run(f"manifests --image {IMAGE} {flag}").err for flag in ("", "--agent-image a/b:2"))
+    assert ("--agent-image" in without, given) == (True, "")
+
+
 def test_the_wheel_and_the_image_build_get_every_file_that_manifests_reads(monkeypatch):
     read, load = [], installation._load
     monkeypatch.setattr(installation, "_load", lambda file: read.append(file.resolve()) or load(file))
