@@ -15,7 +15,7 @@ from nodewright.cli.cluster.view import Sight
 from nodewright.cli.explain.explain import held_configurations
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Table
-from nodewright.cli.preview.documents import accepted_documents, admitted
+from nodewright.cli.preview.documents import admitted, documents_to_apply
 from nodewright.cli.preview.field_changes import FieldChange, field_changes
 from nodewright.cli.preview.local_stores import imagine
 from nodewright.cli.preview.package_steps import Step, steps_of
@@ -52,7 +52,7 @@ class Difference:
 
 async def show(session: Session, files: Sequence[str]) -> int:
     """Print the difference. Returns 1 if admission would reject a file."""
-    documents = accepted_documents(session.printer, files)
+    documents = await documents_to_apply(session, files)
     met = None if documents is None else await admitted(session, documents)
     if documents is None or met is None:
         return 1

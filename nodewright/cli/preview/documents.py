@@ -11,10 +11,17 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight, look
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.output.printer import Printer
+from nodewright.cli.preview.applied import as_applied
 from nodewright.cli.preview.local_stores import STORES, imagine
 from nodewright.cli.preview.verdict import is_admitted, tell_warning
 from nodewright.manifests.reader import Document, ManifestError, documents_in, faults_of, files_of, read_text
 from nodewright.model.maintenance import read_maintenance
+
+
+async def documents_to_apply(session: Session, files: Sequence[str]) -> list[Document] | None:
+    """Return the files' documents as `kubectl apply` would store them; None if admission would reject one."""
+    documents = accepted_documents(session.printer, files)
+    return None if documents is None else [await as_applied(session, document) for document in documents]
 
 
 def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document] | None:

@@ -55,18 +55,33 @@ async def field_changes(session: Session, document: Document) -> list[FieldChang
 
     Only the labels and annotations that the document sets are compared, because applying it keeps the others.
     """
-    if document.kind not in _KINDS:
+    live = await live_object(session, document)
+    if live is None:
         return []
-    resource, model = _KINDS[document.kind]
-    try:
-        live = msgspec.json.decode(await session.client.get(resource, document.name, timeout=TIMEOUT))
-    except Absent:
-        return []
+    model = _KINDS[document.kind][1]
     found = list(_compare(_spec(model, live), _spec(model, document.fields), "spec"))
     for field in ("labels", "annotations"):
         wanted, present = document.fields["metadata"].get(field) or {}, live["metadata"].get(field) or {}
         found += _compare({key: present.get(key) for key in wanted}, wanted, f"metadata.{field}")
     return [FieldChange(document.kind, document.name, *change) for change in found]
+
+
+def spec_changes(document: Document, fields: Mapping[str, Any]) -> list[FieldChange]:
+    """Compare the document's spec with the spec in `fields`, defaults included."""
+    model = _KINDS[document.kind][1]
+    found = _compare(_spec(model, document.fields), _spec(model, fields), "spec")
+    return [FieldChange(document.kind, document.name, *change) for change in found]
+
+
+async def live_object(session: Session, document: Document) -> dict[str, Any] | None:
+    """Read the document's object from the cluster; None if it does not exist or is not of a NodeWright kind."""
+    if document.kind not in _KINDS:
+        return None
+    try:
+        raw = await session.client.get(_KINDS[document.kind][0], document.name, timeout=TIMEOUT)
+    except Absent:
+        return None
+    return msgspec.json.decode(raw, type=dict[str, Any])
 
 
 def _spec(model: type[Model], fields: Mapping[str, Any]) -> dict[str, Any]:

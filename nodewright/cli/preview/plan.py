@@ -8,11 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from nodewright.api import keys
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.preview import health
-from nodewright.cli.preview.documents import accepted_documents, admitted
+from nodewright.cli.preview.documents import admitted, documents_to_apply
 from nodewright.cli.preview.foreseen import Foreseen, config_changes, planned_interrupts, planned_packages
 from nodewright.cli.preview.local_stores import apply_config, complete_node, imagine, publish_status
 from nodewright.cli.preview.package_steps import steps_of
@@ -31,7 +32,7 @@ _IN_TURN: Final = (Code.BATCH_FULL, Code.EVALUATION)
 
 async def show(session: Session, files: Sequence[str]) -> int:
     """Print what applying the files would do. Returns 1 if admission would reject one."""
-    documents = accepted_documents(session.printer, files)
+    documents = await documents_to_apply(session, files)
     found = None if documents is None else await foresee_all(session, documents)
     if found is None:
         return 1
@@ -98,13 +99,19 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
     for name, outcome in sorted(outcomes.items()):
         if name in planned:
             continue
-        if outcome.status.value == "complete":
+        if _is_complete(document.name, outcome):
             found.already += 1
         elif (reason := outcome.reason) is not None and reason.code in unplanned:
             found.later += 1
         else:
             found.held[name] = f"{reason.code.value}: {reason.text}" if reason is not None else outcome.status.value
     return found
+
+
+def _is_complete(cr: str, outcome: NodeOutcome) -> bool:
+    """Whether the node is complete, or has nothing left to run and only lacks the annotation that says so."""
+    patch = outcome.plan.patch
+    return "complete" in (outcome.status.value, patch and patch.annotations.get(keys.status_key(cr)))
 
 
 def _together(sight: Sight) -> frozenset[str]:

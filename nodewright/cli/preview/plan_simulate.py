@@ -20,7 +20,7 @@ from nodewright.cli.failure import INTERRUPTED, CommandFailed
 from nodewright.cli.flags import Flags, Output
 from nodewright.cli.output.printer import Printer
 from nodewright.cli.output.simulation_text import print_summary
-from nodewright.cli.preview.documents import accepted_documents
+from nodewright.cli.preview.documents import documents_to_apply
 from nodewright.cli.preview.foreseen import Foreseen
 from nodewright.cli.preview.plan import foresee_all
 from nodewright.cli.preview.plan_text import print_foreseen
@@ -47,7 +47,7 @@ def show(flags: Flags, files: Sequence[str]) -> None:
     requests: list[Request] = []
 
     async def read(session: Session) -> int:
-        documents = accepted_documents(printer, files)
+        documents = await documents_to_apply(session, files)
         found = None if documents is None else await foresee_all(session, documents)
         if documents is None or found is None:
             return 1

@@ -55,6 +55,14 @@ def test_batches_come_as_the_operator_would_pick_them(planner: Planner) -> None:
     assert (found["change"], found["nodes"], found["cordonedNodes"]) == ("new", 5, 0)
 
 
+@pytest.mark.parametrize("status", [{}, {"status_demo": "in_progress"}])
+def test_nodes_with_nothing_left_to_run_are_complete_whatever_their_annotation_says(planner: Planner, status) -> None:
+    """CLI-11, CHG-13: a deleted NodeWright leaves node state without a status."""
+    planner.world.node("gpu-9", nodeState_demo=state_text(entry(run="r")), **status)
+    found = planner.json()
+    assert (found["completeAlready"], found["nodes"], found["held"]) == (1, 5, {})
+
+
 def test_nodes_that_would_not_be_worked_on_say_why(planner: Planner) -> None:
     """CLI-11, ROL-2"""
     planner.world.run("node ignore gpu-1")
