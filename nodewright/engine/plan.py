@@ -37,7 +37,7 @@ from nodewright.model.snapshot import CR, PlanSettings, Snapshot
 
 
 class Engine:
-    """Plans reconciles. It keeps only what it can compute again.
+    """Plans reconciles. Its only state is a cache that can be rebuilt from a snapshot.
 
     `at_leisure` lifts the limit on nodes per reconcile, for callers that plan once and need every node's outcome.
     """
@@ -159,7 +159,10 @@ class Engine:
         return False
 
     def _turn(self, snapshot: Snapshot, without: Collection[str] = ()) -> Turn:
-        """Return the order among NodeWrights. Nodes that cannot be tainted are left out and block nothing (RTR-3)."""
+        """Return the `Turn`, which says where this NodeWright must wait for other NodeWrights.
+
+        `without` has the nodes that cannot be tainted. They are left out and block nothing (RTR-3).
+        """
         if without:
             snapshot = replace(snapshot, nodes=[node for node in snapshot.nodes if node.metadata.name not in without])
         return Turn(snapshot, self._is_complete, self._cache.turns(snapshot.cr))

@@ -11,7 +11,10 @@ from nodewright.model.snapshot import Snapshot
 
 
 class NodeConfigMaps:
-    """The `names` of all metadata ConfigMaps. Only those in `unclaimed` might not belong to a selected node."""
+    """An index of a NodeWright's node metadata ConfigMaps.
+
+    `names` has all their names. `unclaimed` has the names that have not yet been matched to a selected node.
+    """
 
     def __init__(self) -> None:
         self.foreign = NOTHING_FOREIGN

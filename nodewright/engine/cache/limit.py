@@ -1,4 +1,4 @@
-"""Limits the work of one reconcile, because it is synchronous and shares the event loop with leases and probes."""
+"""Limits the work of one reconcile, because planning blocks the event loop that also serves leases and probes."""
 
 import heapq
 from collections.abc import Collection
@@ -10,14 +10,18 @@ from nodewright.model.snapshot import Snapshot
 from nodewright.model.write_key import node_key
 
 NODE_LIMIT: Final = 200
-"""How many nodes one reconcile evaluates, and how many it plans. The next one follows immediately for the rest."""
+"""How many nodes one reconcile evaluates, and how many it plans.
+
+If nodes remain, the next reconcile follows immediately.
+"""
 
 
 def most_urgent(backlog: Collection[Rank], snapshot: Snapshot, limit: int) -> list[str]:
-    """The nodes of the backlog to plan now.
+    """Return the nodes of the backlog to plan now.
 
-    Queued writes take memory and go stale. Nodes that only need a new Status therefore wait while this NodeWright has
-    its share of the limit (an eighth at least) in flight. One node is always planned, so that reconciles do not spin.
+    Queued writes take memory and go stale. Nodes that only need a new status therefore wait while this NodeWright has
+    too many writes in flight. The threshold is `limit` divided by the number of NodeWrights, but at least an eighth of
+    `limit`. One node is always planned, so that reconciles do not spin.
     """
     in_flight = len(snapshot.busy.keys() - snapshot.gate.others)
     room = max(1, limit // min(len(snapshot.crs) or 1, 8) - in_flight)
@@ -26,7 +30,10 @@ def most_urgent(backlog: Collection[Rank], snapshot: Snapshot, limit: int) -> li
 
 
 def portion(plans: Collection[NodePlan], snapshot: Snapshot, limit: int) -> tuple[tuple[NodePlan, ...], bool]:
-    """The plans to carry out now, and whether more can follow immediately. Rejected writes come last (LIF-4)."""
+    """Return the plans to carry out now, and whether more can follow immediately.
+
+    Nodes whose last write was rejected come last (LIF-4).
+    """
     accepted, rejected = list[NodePlan](), list[NodePlan]()
     for plan in plans:
         if (name := plan.node.metadata.name) not in snapshot.busy:

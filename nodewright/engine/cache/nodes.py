@@ -34,15 +34,15 @@ class NodeRecord(msgspec.Struct, eq=False, gc=False):
     all_jobs: tuple[Job, ...] = ()
     """The Jobs of every NodeWright on the node."""
     foreign: Mapping[str, Reason] | None = None
-    """What holds its packages if its metadata ConfigMap has another owner (CHG-13)."""
+    """The reasons that block the node's packages if its metadata ConfigMap has another owner (CHG-13)."""
     facts: NodeFacts | None = None
-    """Its last facts in this generation, which make the next evaluation cheaper."""
+    """The node's last facts in this generation of the NodeWright, which make the next evaluation cheaper."""
     carries: bool = False
-    """The node is not selected, but still has keys of the NodeWright."""
+    """The node is not selected, but still has annotations, labels or conditions of the NodeWright."""
 
 
 class NodeCache:
-    """The nodes of one NodeWright. Its contents match the snapshot only while `is_current`."""
+    """The cached facts of one NodeWright's nodes. They match the snapshot only while `is_current` is true."""
 
     def __init__(self, scope: Scope, limit: int) -> None:
         self.scope = scope
@@ -71,7 +71,10 @@ class NodeCache:
         self.outcomes = OutcomeCache()
         self.lasting_gates: dict[str, Gate] = {}
         self.unsettled_gates: set[str] = set()
-        """The nodes whose gate must be computed again. Every other gate is in `lasting_gates`, or open."""
+        """The nodes whose `Gate` must be recomputed.
+
+        Any other node has its `Gate` in `lasting_gates`, or has `OPEN`.
+        """
         self.unplanned: set[str] = set()
         """The nodes whose facts are newer than their last plan."""
 
@@ -115,7 +118,10 @@ class NodeCache:
         self._stale |= {name: self.records[name] for name in names}
 
     def change_batching(self, scope: Scope) -> None:
-        """Move to a generation that differs only in how nodes are batched. Idle nodes keep their facts."""
+        """Switch to a new generation of the spec that changes only how nodes are batched.
+
+        Idle nodes keep their facts.
+        """
         self.scope = scope
         versions = {f"{name}|{package.version}" for name, package in scope.spec.packages.items()}
         for name, facts in self.selected.items():

@@ -1,6 +1,6 @@
-"""The last outcome of each node, kept until its facts, decision or gate change or its deadline passes.
+"""Caches each node's last `NodeOutcome` until its facts, `Decision` or `Gate` change, or its deadline passes.
 
-`expire` returns the nodes to look at. The caller stores an outcome for each with `put`.
+`expire` returns the nodes whose outcome may be out of date. The caller stores a new outcome for each with `put`.
 """
 
 from collections.abc import Collection, Mapping
@@ -21,7 +21,7 @@ _BETWEEN_BATCHES: Final = frozenset({Code.BATCH_FULL, Code.EVALUATION, Code.BUDG
 
 
 class Rank(NamedTuple):
-    """A node's place in the backlog; the lowest is planned first."""
+    """The sort key of a node that is waiting to be planned. The node with the lowest key is planned first."""
 
     refused: bool
     urgency: Urgency
@@ -29,7 +29,7 @@ class Rank(NamedTuple):
 
 
 class Inputs(msgspec.Struct, frozen=True, gc=False):
-    """What a node's plan is made from. `facts` are the cached ones, and compare by identity."""
+    """The inputs of a node's plan. `facts` is the object from the node cache, and is compared by identity."""
 
     facts: NodeFacts
     rebooted: bool
@@ -51,7 +51,7 @@ class OutcomeCache:
         self.deadlines: dict[str, float] = {}
         self.drains: set[str] = set()
         self.renewed: set[str] = set()
-        """The nodes that have new facts in the node cache, or whose outcome does not last."""
+        """The nodes that have new facts in the node cache, or whose outcome is valid for only one reconcile."""
         self._lasting: dict[str, NodeFacts] = {}
         self._decided: dict[str, Decision] = {}
         self._facts: Mapping[str, NodeFacts] = {}
@@ -71,10 +71,11 @@ class OutcomeCache:
         unwritable: AbstractSet[str],
         refused: Collection[str],
     ) -> list[str]:
-        """The nodes whose outcome may be out of date, sorted.
+        """Return the sorted names of the nodes whose outcome may be out of date.
 
-        All outcomes depend on `shared`. A node expires when it joins or leaves the `unwritable` ones, and always while
-        it is `refused`, since its outcome quotes the API server's last response.
+        Every outcome expires when `shared` changes. A node's outcome also expires when the node is added to or removed
+        from `unwritable`. The outcome of a node in `refused` expires every time, since it quotes the API server's last
+        response.
         """
         names = facts.keys() & self.renewed if facts is self._facts else facts
         if shared != self._shared:
@@ -97,7 +98,10 @@ class OutcomeCache:
         return sorted(expired)
 
     def put(self, facts: NodeFacts, decision: Decision, outcome: NodeOutcome, *, lasts: bool) -> None:
-        """Store the outcome of an expired node. Unless it `lasts`, it expires again in the next reconcile."""
+        """Store the new outcome of an expired node.
+
+        If `lasts` is false, the outcome is valid only for this reconcile.
+        """
         name = facts.name
         self.current.put(name, outcome)
         self._decided[name] = decision
@@ -125,9 +129,10 @@ class OutcomeCache:
         del self._decided[name]
 
     def _follow_decisions(self, decisions: Decisions, expired: AbstractSet[str]) -> list[str]:
-        """The other nodes whose decision changed.
+        """Return the nodes whose decision changed, other than those that have already `expired`.
 
-        When a batch begins or ends, thousands of nodes keep waiting for a new reason. Only their reason is updated.
+        When a batch begins or ends, thousands of nodes keep waiting, but for a new reason. These nodes are not
+        returned: their reason is updated in place.
         """
         changed, outcomes = list[str](), self.current
         old = new = None

@@ -38,7 +38,11 @@ class NodeMemo(Generic[T]):
         self._results.pop(cr, None)
 
     def prune(self, snapshot: Snapshot) -> None:
-        """Drop the results of deleted NodeWrights and nodes, once they outnumber the pairs of existing ones."""
+        """Drop the results for deleted NodeWrights and nodes.
+
+        This runs only when the cache has more results than there are pairs of an existing NodeWright and an existing
+        node.
+        """
         if len(self) <= len(snapshot.crs) * len(snapshot.nodes):
             return
         crs, nodes = {cr.name for cr in snapshot.crs}, {node.metadata.name for node in snapshot.nodes}
@@ -50,7 +54,7 @@ class NodeMemo(Generic[T]):
 
 
 class EngineCache:
-    """The caches of all NodeWrights. `limit` is the number of nodes that one reconcile works on (see `limit`)."""
+    """The caches of all NodeWrights. `limit` is the most nodes that one reconcile works on (see `NODE_LIMIT`)."""
 
     def __init__(self, settings: PlanSettings, limit: int) -> None:
         self._settings = settings
@@ -76,11 +80,14 @@ class EngineCache:
         return found
 
     def turns(self, cr: CR) -> KeptTurns:
-        """Which nodes the NodeWright's predecessors hold, as last computed."""
+        """Return the cached record of the nodes on which this NodeWright must wait for other NodeWrights."""
         return self._turns.setdefault(cr.name, KeptTurns())
 
     def reported(self, cr: CR) -> Reported:
-        """The Warning events that were emitted and still apply, across generations and in deletion."""
+        """Return the Warning events that were already emitted and still apply.
+
+        The set is kept across spec changes and while the NodeWright is being deleted.
+        """
         return self._reported.setdefault((cr.name, cr.meta.uid), set())
 
     def forget(self, name: str) -> None:

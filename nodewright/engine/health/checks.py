@@ -133,7 +133,7 @@ def hook_calls(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Sn
 
 
 def _call(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> hooks.HookCall | None:
-    """Return the check's hook call. It is unique to this run of the checks, so older responses do not count."""
+    """Return the check's hook call. The call is unique to this run of the checks, so older responses do not count."""
     defined = snapshot.cr.spec.hooks if snapshot.cr.spec is not None else ()
     hook = next((each for each in defined if each.name == check.hook), None)
     if hook is None:

@@ -35,12 +35,12 @@ class Checked:
     """The nodes whose checks are evaluated."""
     deadlines: list[float] = field(default_factory=list)
     unknown: dict[str, Failure] = field(default_factory=dict)
-    """The nodes that are past their timeout without a result (HLT-6)."""
+    """The nodes that are past their health timeout while a check still has no result (HLT-6)."""
     calls: set[HookCall] = field(default_factory=set)
 
 
 def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
-    """Advance every node whose packages are complete and that has not passed."""
+    """Advance the health phase of every node that has completed its packages but not passed its health checks."""
     health = context.scope.spec.health
     if health is None or context.scope.deleting:
         return Checked(facts)
@@ -90,7 +90,10 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
 
 
 def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
-    """Record a result. Only the timer that can end the current phase is updated, which avoids needless writes."""
+    """Record a check result in the health state.
+
+    To avoid needless writes, only the timer that can end the current phase is updated.
+    """
     if result.verdict is Verdict.PENDING:
         return state
     soaks, fails = state.phase is Phase.SOAKING, result.verdict is Verdict.FAILS
@@ -105,7 +108,10 @@ def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
 def _verify(
     context: Context, health: Health, node: NodeFacts, state: NodeHealth, result: Result
 ) -> tuple[NodeHealth, float]:
-    """Return the next state and its deadline. Checks that pass at the timeout may still complete `stableFor`."""
+    """Return the next state of a verifying node, and its deadline.
+
+    If the checks are passing when the timeout expires, the node may still wait out `stableFor`.
+    """
     now = context.now
     if result.verdict is Verdict.PASSES:
         end = _after(state.passing_since, health.stable_seconds)
@@ -141,7 +147,7 @@ def _stopped(state: NodeHealth) -> NodeHealth:
 
 
 def _is_disrupted(context: Context, node: NodeFacts) -> bool:
-    """Whether another NodeWright interrupts the node, or works on it under its own cordon."""
+    """Whether another NodeWright is interrupting the node, or has cordoned the node and is working on it."""
     own, annotations = context.cr.name, node.node.metadata.annotations
     for job in context.snapshot.objects.jobs_at(node.label):
         labels = job.metadata.labels

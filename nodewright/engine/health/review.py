@@ -24,7 +24,10 @@ from nodewright.workloads.claims import owner_reference
 def review_rollout(
     context: Context, checked: Checked, cohorts: Cohorts, layout: Layout | Reason, new: Collection[str]
 ) -> Review | None:
-    """Review the rollout; None without `health`. `layout` is a Reason while the DeploymentPolicy is unusable."""
+    """Decide whether the rollout is halted or needs an approval. Return None if the spec has no `health`.
+
+    `layout` is a Reason while the DeploymentPolicy is unusable.
+    """
     health, cr, facts = context.scope.spec.health, context.cr, checked.facts
     if health is None:
         return None
@@ -52,7 +55,10 @@ def has_failed_at(revision: str, node: NodeFacts) -> bool:
 
 
 def _with_failures(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> HealthRecord:
-    """Add new failures. A node counts until it is complete or ignored, so a retry alone does not end a halt."""
+    """Add newly failed nodes to the record.
+
+    A node counts as failed until it is complete or ignored, so a retry alone does not end a halt.
+    """
     failed, failures = dict(record.failed), record.failures
     for uid, each in record.failed.items():
         node = facts.get(each.name)
@@ -67,7 +73,10 @@ def _with_failures(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> Heal
 
 
 def _forgiven(record: HealthRecord, facts: Mapping[str, NodeFacts], annotations: Mapping[str, str]) -> HealthRecord:
-    """Apply each `resume` once: drop the failures of nodes that are gone. Nodes removed later still count."""
+    """Drop the failures of nodes that are gone, once for each `resume` command.
+
+    A node that is removed after the command still counts as failed.
+    """
     upto = number_for(record.revision, annotations.get(keys.RESUMED))
     order = f"{upto} {annotations.get(keys.RESUMED_AT, '')[:40]}".rstrip()
     if not upto or order == record.resumed:
@@ -77,7 +86,7 @@ def _forgiven(record: HealthRecord, facts: Mapping[str, NodeFacts], annotations:
 
 
 def _counted(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> dict[str, Batches]:
-    """Count each batch in which a node, other than a new one, has finished its packages or failed."""
+    """Count the batches in which a node has finished its packages or failed. New nodes (SAF-3a) are left out."""
     seen = defaultdict[str, set[tuple[int, int]]](set)
     for node in facts.values():
         pick, state = node.pick, node.health

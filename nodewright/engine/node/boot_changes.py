@@ -1,11 +1,11 @@
 """Reapplies a node's packages after a reboot, if `REAPPLY_ON_REBOOT` is set (RTR-5, RTR-6).
 
-The status (`nodeBootIds`) has the boot ID under which each node's work was done. When it changes, node state is reset
-and the Jobs are deleted, and only then does the status get the new ID. Until then no stage starts and the node keeps
-its slot.
+`status.nodeBootIds` has the boot ID under which each node's work was done. When a node's boot ID changes, its node
+state is reset and its Jobs are deleted, and only then does the status get the new ID. Until then no stage starts, and
+the node still counts against the budget.
 
-Any reboot undoes all work on such a host. A reboot caused by an interrupt of any CR does not lead to another reboot,
-because that would loop forever.
+The setting is for hosts that lose all changes at every reboot. A reboot that an interrupt of any NodeWright caused does
+not lead to another reboot, because that would loop forever.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -45,9 +45,9 @@ def follow_boots(
 ) -> Boots:
     """Find the nodes that have rebooted since their work was done.
 
-    `jobs_at` returns the Jobs of all CRs for a node label. `waits` is whether a node must first get its taint back.
-    With `frozen` (a disabled CR), nothing changes. For a CR in deletion, only the Jobs are deleted and entries keep
-    their stage.
+    `jobs_at` returns the Jobs of all NodeWrights for a node label. `waits` returns whether a node must first get its
+    runtime-required taint back. With `frozen` (a disabled NodeWright), nothing changes. For a NodeWright that is being
+    deleted, only the Jobs are deleted and entries keep their stage.
     """
     before = known_ids(published)
     changed: dict[str, NodeFacts] = {}
@@ -78,7 +78,7 @@ def is_handled(facts: NodeFacts) -> bool:
 
 
 def caused_by(jobs: Iterable[Job], then: str) -> bool:
-    """Whether one of the Jobs is an interrupt that started under the old boot ID, and so caused the reboot (RTR-6)."""
+    """Whether one of the Jobs caused the reboot: an interrupt that started under the old boot ID `then` (RTR-6)."""
     return any(job.metadata.annotations.get(keys.BOOT_ID) == then for job in jobs)
 
 
@@ -114,8 +114,8 @@ def _reset(scope: Scope, entries: NodeState, interrupted: str) -> NodeState:
     An uninstall keeps its stage but loses its saved progress (CHG-9). A package that may still have to be uninstalled
     keeps an entry, because it would otherwise count as uninstalled (CHG-7).
 
-    `interrupted` is the boot ID that an interrupt ended, if any. A package that had its interrupt with that reboot, or
-    its own reboot earlier, is not interrupted again (RTR-6).
+    If an interrupt caused the reboot, `interrupted` is the boot ID from before that reboot. A package is then not
+    interrupted again if it shared that interrupt, or if its own reboot has already happened (RTR-6).
     """
     kept: dict[str, Entry] = {}
     for key, entry in entries.items():
@@ -139,8 +139,8 @@ def _may_be_uninstalled(scope: Scope, entry: Entry) -> bool:
 def _due_first(scope: Scope) -> NodeState:
     """Return a placeholder entry for the first package that is due on a node in a batch.
 
-    Without an entry its pick would be void: another node would take its place, and a stopped compartment would not let
-    it continue (ROL-10, ROL-10a, ROL-13).
+    A node without entries loses its batch membership. Another node would replace it, and a stopped compartment would
+    not let it continue (ROL-10, ROL-10a, ROL-13).
     """
     startable = (name for name in scope.order if name not in scope.uninstalls and scope.obstacles.of(name) is None)
     name = next(startable, None)
@@ -151,7 +151,11 @@ def _due_first(scope: Scope) -> NodeState:
 
 
 def _is_settled(scope: Scope, entry: Entry, interrupted: str) -> bool:
-    """Whether this reboot, or an earlier one of its own, was the package's interrupt, and no other is pending."""
+    """Whether the package needs no further interrupt after the reboot.
+
+    That is so if the package has no other pending interrupt, and it either shared this reboot or has already had its
+    own.
+    """
     package = scope.spec.packages.get(entry.name)
     if package is None or package.version != entry.version or entry.state is State.UNKNOWN:
         return False
@@ -164,7 +168,7 @@ def _is_settled(scope: Scope, entry: Entry, interrupted: str) -> bool:
 def _again(scope: Scope, entry: Entry) -> Entry:
     """Return the entry reset to `apply`.
 
-    It always gets a generation, so that it counts as possibly installed (CHG-9).
+    The entry always gets a generation, so that its package counts as possibly installed (CHG-9).
     """
     return msgspec.structs.replace(
         entry,

@@ -1,6 +1,7 @@
-"""Applies a configuration change to a node's entries: back to `config`, with the changed keys (CHG-2, CHG-3, CHG-5b).
+"""Applies a configuration change to a node's entries (CHG-2, CHG-3, CHG-5b).
 
-`writes/config_updates` decides for the whole CR when a change may be applied.
+Each affected entry returns to the `config` stage and records which `configMap` keys changed. `writes/config_updates`
+decides for the whole NodeWright when a change may be applied.
 """
 
 from collections.abc import Collection, Mapping
@@ -19,13 +20,13 @@ _LANE = frozenset({Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT})
 class ConfigTarget:
     """The configuration of a package in this reconcile.
 
-    - `mounted`: the digest of what pods mount now, or None if entries must not be compared with it (paused, disabled,
-      or a foreign ConfigMap).
-    - `keys`: the keys of the change that is being applied.
-    - `lost`: the ConfigMap is gone, so only digests show which nodes need the change, even after the others have
-      finished.
+    - `mounted`: the digest of the data that pods mount now. It is None if entries must not be compared with that data,
+      because the NodeWright is paused or disabled or the ConfigMap has another owner.
+    - `keys`: the `configMap` keys of the change that is being applied.
+    - `lost`: the ConfigMap is gone, so only the entries' digests show which nodes need the change, even after other
+      nodes have finished.
     - `former`: the digest of the data that the change replaces.
-    - `inherited`: the digest of a ConfigMap from an earlier release; see `with_inherited_config`.
+    - `inherited`: the digest of a ConfigMap that an earlier operator release wrote; see `with_inherited_config`.
     """
 
     mounted: str | None
@@ -58,10 +59,10 @@ def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, Config
 
 
 def with_inherited_config(entry: Entry, inherited: str) -> Entry:
-    """The entry with the `config` digest that the first release did not record (SAF-11).
+    """Fill in the entry's `config` digest, which the operator's first release did not record (SAF-11).
 
-    An entry that has a run and no digest normally ran without a configuration. If an earlier release wrote the
-    package's ConfigMap, whose digest is `inherited`, the entry ran with that ConfigMap.
+    An entry that has a run token and no digest normally ran without a configuration. But if an earlier release wrote
+    the package's ConfigMap, the entry ran with that ConfigMap, whose digest is `inherited`.
     """
     if not inherited or not entry.run or entry.config or entry.config_keys:
         return entry
@@ -69,7 +70,7 @@ def with_inherited_config(entry: Entry, inherited: str) -> Entry:
 
 
 def _keys(scope: Scope, name: str, entry: Entry, config: ConfigTarget) -> Collection[str]:
-    """Return the keys for which the entry goes back to `config` now, if any."""
+    """Return the changed `configMap` keys if the entry must return to the `config` stage now, else nothing."""
     if config.keys and not config.lost:
         return () if has_gone_back(entry, config.keys) else config.keys
     digest = config.target if config.keys else config.mounted
@@ -82,21 +83,24 @@ def _keys(scope: Scope, name: str, entry: Entry, config: ConfigTarget) -> Collec
 
 
 def is_of_other_config(entry: Entry, digest: str) -> bool:
-    """Whether the entry's last stage started with another configuration (CON-10).
+    """Whether the entry's last stage started with a configuration whose digest is not `digest` (CON-10).
 
-    An entry from older software records none. It counts as equal unless it has changed keys.
+    An entry from older software records no digest. Such an entry counts as up to date unless it lists changed keys.
     """
     known = bool(entry.config) or bool(entry.run) or bool(entry.config_keys)
     return known and entry.config != digest
 
 
 def is_of_unknown_config(entry: Entry) -> bool:
-    """Whether the entry is at `config` or later with no recorded configuration, as users and older versions write."""
+    """Whether the entry is at `config` or a later stage and does not record its configuration.
+
+    Users and older software write such entries.
+    """
     return entry.stage in _LANE and entry.state is not State.UNKNOWN and not entry.run and not entry.config
 
 
 def has_gone_back(entry: Entry, keys: Collection[str]) -> bool:
-    """Whether the entry waits at `config` with these keys, and nothing runs for it."""
+    """Whether the entry has returned to the `config` stage for these changed keys, and has no Job for it yet."""
     return entry.at(Stage.CONFIG, State.IN_PROGRESS) and not entry.run and set(keys) <= set(entry.config_keys)
 
 
@@ -105,10 +109,11 @@ def _with_keys(entry: Entry, keys: Collection[str]) -> Entry:
 
 
 def _sent_back(entries: NodeState, entry: Entry, keys: Collection[str], generation: int, former: str) -> NodeState:
-    """Send the entry back to `config` without a run. If that aborts an interrupt, its other packages need it again.
+    """Return the entry to the `config` stage and clear its run token.
 
-    An entry from older software gets `former` as its configuration, which later shows whether the change was applied.
-    The entry also gets the current generation: under the old resource ID, the agent would skip its interrupts (AGT-5).
+    If that aborts a shared interrupt, the other packages that shared the interrupt need it again. An entry from older
+    software gets `former` as its configuration digest, which later shows whether the change was applied. The entry also
+    gets the current generation: under the old resource ID, the agent would skip the package's interrupts (AGT-5).
     """
     back = msgspec.structs.replace(
         _with_keys(entry, keys),
@@ -130,7 +135,7 @@ def _sent_back(entries: NodeState, entry: Entry, keys: Collection[str], generati
 
 
 def _settled(scope: Scope, name: str, entries: NodeState, entry: Entry, config: ConfigTarget) -> NodeState:
-    """A change that needs no interrupt ends with its `config` stage (CHG-3)."""
+    """Clear the entry's changed keys once `config` is complete, if the change needs no interrupt (CHG-3)."""
     if not entry.config_keys or not entry.at(Stage.CONFIG, State.COMPLETE):
         return entries
     if owed_interrupts(entry, scope.spec.packages[name]):

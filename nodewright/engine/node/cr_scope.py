@@ -1,4 +1,4 @@
-"""The data of a CR that node evaluation needs, computed once per generation."""
+"""The data of a NodeWright that node evaluation needs, computed once per generation."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ _ABOUT_BATCHES = frozenset({"interruption_budget", "deployment_policy", "deploym
 
 @dataclass(frozen=True, slots=True)
 class NodeKeys:
-    """The keys of one CR on a node (CON-7, CON-8)."""
+    """The names of the annotations, labels and conditions that one NodeWright writes on a Node (CON-7, CON-8)."""
 
     state: str
     status: str
@@ -41,7 +41,7 @@ class NodeKeys:
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
-        """Return the keys of the CR with exactly this name. Keys are never matched by prefix or suffix (B71)."""
+        """Return the keys of the NodeWright with exactly this name, never matched by prefix or suffix (B71)."""
         return NodeKeys(
             state=keys.node_state_key(cr),
             status=keys.status_key(cr),
@@ -62,7 +62,7 @@ class NodeKeys:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Scope:
-    """A CR as the evaluation of nodes sees it: constant for a generation, compared by identity."""
+    """The data of a NodeWright that is used to evaluate nodes. Constant for a generation, and compared by identity."""
 
     name: str
     uid: str
@@ -79,7 +79,7 @@ class Scope:
 
     @staticmethod
     def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings) -> "Scope":
-        """The scope of a CR whose spec could be read."""
+        """The scope of a NodeWright whose spec could be read."""
         deleting = cr.meta.deletion_timestamp is not None
         return Scope(
             name=cr.meta.name,
@@ -122,7 +122,10 @@ class Scope:
         return keys.job_name(cr=self.name, package=package, version=version, stage=stage, node=node)
 
     def untolerated(self, taints: tuple[Taint, ...]) -> tuple[tuple[Taint, ...], tuple[Taint, ...]]:
-        """Return the taints that package pods do not tolerate (ROL-3): lasting ones, then not-ready and unreachable."""
+        """Return the taints that package pods do not tolerate (ROL-3).
+
+        The second tuple has the not-ready and unreachable taints, and the first has all others.
+        """
         lasting: list[Taint] = []
         lifecycle: list[Taint] = []
         for taint in taints:
@@ -132,7 +135,7 @@ class Scope:
         return tuple(lasting), tuple(lifecycle)
 
     def describe(self, taint: Taint) -> str:
-        """The taint, and why a toleration of its key that is there does not match (ROL-3a)."""
+        """Format the taint for a message. If a toleration has the taint's key, add why it does not match (ROL-3a)."""
         text = f"{taint.key}={taint.value}:{taint.effect}" if taint.value else f"{taint.key}:{taint.effect}"
         near = [t for t in self.spec.additional_tolerations if t.key == taint.key]
         return f"{text} (additionalTolerations has the key, but {_mismatch(near[0], taint)})" if near else text

@@ -1,7 +1,8 @@
 """Interprets a stage's Job and its pods (JOB-3 to JOB-7, LIF-11).
 
-A package has failed only if it caused the failure. A disruption, a kubelet's rejection or a lost container proves
-nothing. `facts` applies the result to node state.
+A failure counts against a package only if the package caused it. This module calls that a genuine failure. A pod that
+was disrupted, was rejected by the kubelet or lost its container proves nothing about the package. The `facts` module
+applies the result to node state.
 """
 
 import re
@@ -28,11 +29,12 @@ class Verdict(Enum):
 
 
 class Evidence(msgspec.Struct, frozen=True, gc=False):
-    """What a Job and its pods show.
+    """The result of evaluating a Job and its pods.
 
-    `failing`: an attempt has genuinely failed, and the Job may still retry. `attempt_runs`: a step container of the
-    newest attempt runs or ran without failing. `restarts`: the count of LIF-11. `surplus`: the failed pods to delete
-    (JOB-7).
+    - `failing`: an attempt has failed because of the package, and the Job may still retry.
+    - `attempt_runs`: a step container of the newest attempt is running, or ran without failing.
+    - `restarts`: the number of failed attempts, or of container restarts for an interrupt (LIF-11).
+    - `surplus`: the failed pods to delete (JOB-7).
     """
 
     verdict: Verdict
@@ -72,10 +74,10 @@ def judge(job: Job, own: Sequence[Pod], *, interrupt: bool = False) -> Evidence:
 
 
 def _restarts(job: Job, failed: list[Pod], genuine: list[Pod]) -> int:
-    """Count the genuinely failed attempts (LIF-11).
+    """Count the attempts that failed because of the package (LIF-11).
 
-    The Job's count includes rejected and deleted pods, even after they are gone (JOB-7). The first and the latest
-    genuine failure are always kept, so a count below two is exact.
+    The Job's own count also includes rejected and deleted pods, even after they are gone (JOB-7). The pods of the first
+    and the latest genuine failure are always kept, so a count below two is exact.
     """
     proven = sum(1 for pod in failed if pod in genuine)
     if proven < 2:
@@ -84,10 +86,10 @@ def _restarts(job: Job, failed: list[Pod], genuine: list[Pod]) -> int:
 
 
 def _surplus(job: Job, failed: list[Pod], genuine: list[Pod], newest: Pod | None) -> tuple[Pod, ...]:
-    """Return the failed pods to delete (JOB-7). A finished Job keeps every genuine failure.
+    """Return the failed pods to delete (JOB-7). A finished Job keeps the pod of every genuine failure.
 
-    The newest pod stays until it has a successor. Only it shows why the kubelet rejected it (JOB-15b) and since when
-    the Job has had no pod (JOB-15a).
+    The newest pod stays until it has a successor. No other object shows why the kubelet rejected that pod (JOB-15b), or
+    since when the Job has had no pod (JOB-15a).
     """
     kept = [*genuine, newest] if job.finished else [*genuine[:1], *genuine[-1:], newest]
     return tuple(pod for pod in failed if pod not in kept and pod.metadata.deletion_timestamp is None)
@@ -104,9 +106,10 @@ def is_refusal(pod: Pod) -> bool:
 
 
 def _judge_interrupt(job: Job, own: Sequence[Pod]) -> Evidence:
-    """Evaluate an interrupt, which restarts in place, by its restart count and last termination (INT-13a).
+    """Evaluate an interrupt's Job by its container's restart count and last termination (INT-13a).
 
-    `exceeded` is set if a run failed with the count at or above the Job's allowance, and the Job has not ended yet.
+    An interrupt is retried by restarting the container in the same pod. `exceeded` is set if a run failed with the
+    count at or above the Job's restart limit, and the Job has not ended yet.
     """
     newest = own[-1] if own else None
     containers = [status for pod in own if not _is_disrupted(pod) for status in pod.status.init_container_statuses]
@@ -139,10 +142,10 @@ def _has_failed(status: ContainerStatus) -> bool:
 
 
 def _last_run_failed(status: ContainerStatus) -> bool:
-    """Whether the run that the restart count belongs to has failed.
+    """Whether the container's most recent run has failed.
 
-    `lastState` is that run only while the container waits for a restart. Once the next run is being created, the count
-    is that run's.
+    `lastState` describes that run only while the container waits for a restart. Once the kubelet is creating the next
+    run, the restart count already refers to the new run.
     """
     cause = status.state.waiting
     if cause is not None and cause.reason not in _STARTING:

@@ -1,7 +1,7 @@
 """The facts of one node that depend on neither other nodes nor time: Job results, versions and package progress.
 
 `evaluate` combines the other modules of this package. It is pure, so the engine caches its result until an input object
-changes. Gates, batches and writes read the result.
+changes. The engine uses the result to decide on drains, form batches and plan writes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -50,11 +50,14 @@ class Outcome(Enum):
 
 
 class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
-    """One selected node as its CR sees it.
+    """The state of one selected node with respect to one NodeWright.
 
-    `before` is the stored node state, and `entries` is that state after Job results and version changes. `packages` are
-    in dependency order, and `startable` are those that start as soon as the node may. An `unfinished` Job holds a slot
-    (JOB-12). `outcome` is set once the node cannot progress without an external change.
+    - `before`: the node state that is stored on the Node.
+    - `entries`: that state after Job results and version changes are applied.
+    - `packages`: the progress of each package, in dependency order.
+    - `startable`: the packages that start as soon as the node is allowed to proceed.
+    - `unfinished`: the node has an unfinished Job, so it counts against the budget (JOB-12).
+    - `outcome`: set once the node cannot progress without an external change.
     """
 
     name: str
@@ -83,33 +86,42 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     preference: tuple[int, bool, str]
     """The sort key for selecting nodes for a batch (ROL-13a)."""
     begun: bool
-    """The node has an entry, a Job or an own cordon of the CR, or node state that cannot be read."""
+    """The NodeWright has an entry, a Job or a cordon on the node, or its node state cannot be read."""
     configured: bool = False
-    """A stored entry has a configuration, a change of it, or an unknown configuration.
+    """A stored entry records a configuration or a pending configuration change, or its configuration is unknown.
 
-    Only `before` is used, because the new entries depend on this value.
+    This is computed from `before` alone, because the new entries depend on this value.
     """
     with_config: tuple[str, ...] = ()
     """The packages whose entry in `unsent` started with a configuration, or with an unknown one."""
     stage_warnings: tuple[StageWarning, ...] = ()
     group: Group | None = None
-    """The merged interrupt that is due (INT-10), also while something keeps it from starting."""
+    """The shared interrupt that is due (INT-10). It is set even while something keeps the interrupt from starting."""
     cordon_needed: bool = False
-    """A package that has begun, or a Job, needs the node's cordon (INT-16)."""
+    """The node must stay cordoned for an unfinished Job or for a package that has begun (INT-16)."""
     cordon_begun: bool = False
-    """A started package has a stage left that needs the cordon, so a removed cordon is restored (INT-3)."""
+    """A started package has a remaining stage that needs the cordon.
+
+    If the cordon is removed, it is restored (INT-3).
+    """
     cordon_ahead: bool = False
     """A package that has not begun will need the cordon."""
     cordon_ahead_of_interrupt: bool = False
     """An interrupt is still to come, and the drain is checked again before it (INT-2a)."""
     rebooted: bool = False
-    """The node has rebooted and that is not handled yet (RTR-5). Nothing starts, and it keeps its slot."""
+    """The node has rebooted, and its packages have not been reset yet (RTR-5).
+
+    No stage starts, and the node still counts against the budget.
+    """
     own_reboot: bool = False
-    """An interrupt of this CR caused the reboot (RTR-6)."""
+    """An interrupt of this NodeWright caused the reboot (RTR-6)."""
     set_aside: bool = False
-    """An idle node in a batch whose writes are rejected repeatedly. The others do not wait for it (ROL-20a)."""
+    """The node is in a batch but idle, and writes to it keep being rejected.
+
+    The batch does not wait for it (ROL-20a).
+    """
     unavailable: bool = False
-    """The node is unschedulable or not Ready, and a failure there counts against the budget (SAF-1)."""
+    """The node is unschedulable or not Ready, so it counts against the budget if it has failed (SAF-1)."""
     unverified_reboot: bool = False
     """The NodeWright has rebooted the node, and `post-interrupt` has not succeeded yet (SAF-1)."""
     may_be_new: bool = False
@@ -119,16 +131,19 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
 
     @property
     def involved(self) -> bool:
-        """Whether the CR has begun on the node or must begin again, so that its pick is not void (ROL-13)."""
+        """Whether the NodeWright has begun work on the node, or must begin again after a reboot.
+
+        The node's batch membership (`pick`) is valid only while this is true (ROL-13).
+        """
         return self.begun or self.rebooted
 
     @property
     def is_member(self) -> bool:
-        """Whether the node has a pick that is neither completed nor void (ROL-10, ROL-13)."""
+        """Whether the node is in a batch: its membership record (`pick`) is valid and unfinished (ROL-10, ROL-13)."""
         return self.pick is not None and not self.pick.over and self.involved
 
     def is_tried_again(self, create: JobCreate) -> bool:
-        """Whether the Job is for a run that is already in node state, which means that an earlier create failed."""
+        """Whether an earlier attempt to create this Job failed, which shows as its run already being in node state."""
         return any(entry.run == create.run for entry in self.before.values())
 
 
@@ -136,7 +151,11 @@ _RANK: Mapping[str, int] = {"waiting": 0, "blocked": 2, "erroring": 3}
 
 
 def _preference(node: Node, last_status: str, *, was_deferred: bool = False) -> tuple[int, bool, str]:
-    """Deferred nodes (WRK-4), then by last Status: waiting, others, blocked, erroring; then Ready first (ROL-13a)."""
+    """Return the sort key for selecting nodes for a batch (ROL-13a).
+
+    Nodes that were deferred for their workloads come first (WRK-4). The rest sort by their last status: waiting, any
+    other, blocked, erroring. Within each group, Ready nodes come first.
+    """
     rank = _RANK.get(last_status, 1)
     return (-1 if was_deferred and rank <= 1 else rank, not is_ready(node), node.metadata.name)
 
@@ -151,8 +170,9 @@ def evaluate(
 ) -> NodeFacts:
     """Compute the facts of a node.
 
-    `held` blocks packages for a reason outside the node, such as a rejected ConfigMap. `configs` are what their pods
-    mount and the changes being applied. `last` are the node's previous facts in the same scope; they only save work.
+    `held` has the packages that are blocked for a reason outside the node, such as a rejected ConfigMap. `configs` has
+    the configuration that each package's pods mount, and the changes being applied. `last` is the previous result for
+    this node and scope, and is used only to avoid repeated work.
     """
     annotations = node.metadata.annotations
     before, malformed = _state_of(scope, node, last)
@@ -233,7 +253,10 @@ def evaluate(
 
 
 def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
-    """Return the facts of the node in this health state. It is complete only once it has passed (HLT-3 to HLT-5)."""
+    """Return the node's facts updated for this health state.
+
+    The node is complete only once it has passed its health checks (HLT-3 to HLT-5).
+    """
     keeps_cordon = facts.own_cordon and holds_cordon(health)
     if not (facts.complete or facts.awaits_health):
         return msgspec.structs.replace(facts, health=health, cordon_needed=facts.cordon_needed or keeps_cordon)
@@ -260,7 +283,7 @@ def _counts_failures(scope: Scope) -> bool:
 
 
 def _has_rebooted(scope: Scope, package: PackageFacts, entries: NodeState) -> bool:
-    """Whether the package, in this version or the one before, is between its reboot and the end of `post-interrupt`."""
+    """Whether the package, in any of its versions, has rebooted the node and has not completed `post-interrupt`."""
     interrupt = scope.spec.packages[package.name].interrupt
     if interrupt is None or interrupt.type is not InterruptType.REBOOT:
         return False
@@ -274,7 +297,7 @@ def _awaits_post_interrupt(entry: Entry) -> bool:
 
 
 def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:
-    """Return the current and future warnings of the node's stages."""
+    """Return the warnings about the node's stages, including those that are not due yet."""
     if not views.own and not views.abandoned:
         return ()
     return (*find_unresponsive(node, views.own), *find_stage_warnings(node, views.own, views.abandoned))
@@ -298,7 +321,7 @@ def _needs_cordon(scope: Scope, package: PackageFacts) -> bool:
 
 
 def _runs_under_cordon(scope: Scope, package: PackageFacts) -> bool:
-    """Whether a remaining stage of the package needs the cordon by INT-1, and not only because of a failure."""
+    """Whether a remaining stage of the package needs the cordon (INT-1). A failed package does not count."""
     if package.progress is Progress.FAILED or package.entry is None or package.stage is None:
         return False
     if package.stage is Stage.UNINSTALL:
@@ -319,10 +342,10 @@ def _comes_to_interrupt(scope: Scope, package: PackageFacts) -> bool:
 def _outcome(
     *, complete: bool, ignored: bool, shut: bool, holds_slot: bool, moves: bool, failed: bool
 ) -> Outcome | None:
-    """Return the outcome of a node in a batch, or None while it has none.
+    """Return the outcome of a node in a batch, or None while the node is still in progress.
 
-    A tainted or malformed node keeps its slot while it has an unfinished Job. An ignored node does not (ROL-2, ROL-3,
-    ROL-10, LIF-4).
+    A node with an untolerated taint or malformed state stays in progress while it has an unfinished Job. An ignored
+    node is blocked immediately (ROL-2, ROL-3, ROL-10, LIF-4).
     """
     if complete:
         return Outcome.COMPLETE
@@ -338,7 +361,7 @@ def _outcome(
 def _untolerated(scope: Scope, node: Node, own_pick: Pick | None, entries: Iterable[Entry]) -> tuple[Taint, ...]:
     """Return the taints that block the node. A node in progress is exempt from not-ready and unreachable (ROL-3).
 
-    `entries` has both the stored and the new entries, so a node keeps its slot between one stage and the next.
+    `entries` has both the stored and the new entries, so that a node still counts as in progress between two stages.
     """
     if not node.spec.taints:
         return ()
@@ -348,7 +371,10 @@ def _untolerated(scope: Scope, node: Node, own_pick: Pick | None, entries: Itera
 
 
 def _at_work(scope: Scope, entry: Entry) -> bool:
-    """Whether the entry is in progress, even between stages (LIF-11): a reboot's Job ends as the node goes down."""
+    """Whether the entry is in a stage or between two stages (LIF-11).
+
+    The time between stages counts because a reboot's Job ends just as the node goes down.
+    """
     if entry.state is not State.COMPLETE:
         return entry.state in (State.IN_PROGRESS, State.ERRORING)
     package = scope.spec.packages.get(entry.name)
@@ -391,9 +417,10 @@ def _startable(
 ) -> tuple[PackageFacts, ...]:
     """Return the packages that start now (LIF-7): all that are due, or with `serial` one at a time.
 
-    `moving` means that a package is running or waiting for its old Job, even one that has left the spec. With `serial`,
-    a started package blocks the others, unless it has failed permanently, depends on one of them, or is parked at an
-    interrupt. A due interrupt comes first and lets no other stage start; a running stage ends before it (INT-11).
+    `moving` means that some package is running or waiting for its old Job, even a package that has left the spec. With
+    `serial`, a started package blocks the others, unless it has failed permanently, depends on one of them, or is
+    waiting for a shared interrupt. While an interrupt is due, no other stage starts, and the interrupt waits for
+    running stages to end (INT-11).
     """
     due = tuple(package for package in packages if package.progress is Progress.DUE)
     if group is not None:

@@ -31,12 +31,12 @@ def follow_packages(scope: Scope, node: Node, pick: Pick | None, *, done: bool, 
 
 
 def holds_cordon(state: NodeHealth | None) -> bool:
-    """Whether a cordon that the NodeWright has taken must stay."""
+    """Whether the node must stay cordoned in this health phase, if the NodeWright has cordoned it."""
     return state is not None and state.phase not in (Phase.SOAKING, Phase.PASSED)
 
 
 def is_unverified(state: NodeHealth | None, *, cordoned: bool) -> bool:
-    """Whether the NodeWright's cordon covers a finished change that has not passed its checks."""
+    """Whether the NodeWright keeps the node cordoned after a change that has finished but not passed its checks."""
     return cordoned and state is not None and (state.unverified or state.phase in (Phase.VERIFYING, Phase.FAILED))
 
 

@@ -1,7 +1,7 @@
-"""The next stage and the progress of one package on one node (LIF-5, LIF-7, LIF-9).
+"""Computes the next stage and the progress of one package on one node (LIF-5, LIF-7, LIF-9).
 
-It reads no clock: a package that waits has the time at which the wait ends. `facts` calls it for each package in
-dependency order.
+This module reads no clock: for a package that must wait, it returns the time at which the wait ends. `facts` calls
+`package_facts` for each package in dependency order.
 """
 
 from collections.abc import Mapping
@@ -32,7 +32,11 @@ def package_facts(
     done: Mapping[str, str],
     held: Reason | None,
 ) -> PackageFacts:
-    """Return the progress of a package. `done` maps complete packages to their versions; `held` blocks its start."""
+    """Return the progress of a package.
+
+    `done` maps complete packages to their versions. `held`, if set, is the reason why the package may not start a
+    stage.
+    """
     package = scope.spec.packages[name]
     entry = entries.get(f"{name}|{package.version}")
     if entry is None:
@@ -91,7 +95,7 @@ def package_facts(
 
 
 def _parked(name: str, entry: Entry, held: Reason | None) -> PackageFacts:
-    """Config is complete and an interrupt is pending, so wait for the packages that share it (INT-11)."""
+    """Return the progress of a package that has completed `config` and is waiting for its interrupt (INT-11)."""
     if held is not None:
         progress = Progress.WAITING if held.code is Code.CONFIG_HELD else Progress.HELD
         return PackageFacts(name, progress, entry, Stage.INTERRUPT, reason=held, begun=True)
@@ -101,10 +105,11 @@ def _parked(name: str, entry: Entry, held: Reason | None) -> PackageFacts:
 def _at_interrupt(
     name: str, package: Package, entry: Entry, jobs: NodeJobs, held: Reason | None
 ) -> PackageFacts | None:
-    """Return the progress of an entry with an unfinished `interrupt`, or None if it no longer needs one.
+    """Return the progress of an entry with an unfinished `interrupt`, or None if it no longer needs an interrupt.
 
-    An entry without an interrupt Job of its run waits for a new interrupt, whether it is `skipped` (INT-12) or its Job
-    is gone (INT-15). Removing the interrupt from the spec neither blocks nor repeats it (LIF-8).
+    If no interrupt Job exists for the entry's run, the entry waits for a new interrupt, whether the entry is `skipped`
+    (INT-12) or its Job is gone (INT-15). If the interrupt was removed from the spec, the package continues without it
+    (LIF-8).
     """
     view = jobs.interrupt_of(entry)
     if view is not None:
@@ -137,19 +142,22 @@ def is_complete(entry: Entry, package: Package) -> bool:
 
 
 def _lacks_config(entry: Entry, package: Package) -> bool:
-    """Whether a change was applied while the node was ignored, so that the entry only recorded the keys (CHG-2)."""
+    """Whether the entry missed a configuration change because the node was ignored at the time (CHG-2)."""
     return bool(entry.config_keys) and is_of_other_config(entry, config_digest(package.config_map))
 
 
 def is_through(entry: Entry, package: Package) -> bool:
-    """Whether the package has finished its last stage and has no pending interrupt, with any configuration."""
+    """Whether the package has finished its last stage and has no pending interrupt.
+
+    Unlike `is_complete`, this does not check whether the configuration is up to date.
+    """
     if entry.stage.is_uninstall or entry.stage is Stage.INTERRUPT or entry.state is not State.COMPLETE:
         return False
     return next_stage(entry) is None and not owed_interrupts(entry, package)
 
 
 def next_stage(entry: Entry) -> Stage | None:
-    """Return the entry's current or next stage, or None if at most an interrupt is left (LIF-9)."""
+    """Return the entry's current or next stage, or None if no stage other than an interrupt is left (LIF-9)."""
     if entry.stage is Stage.INTERRUPT:
         return Stage.POST_INTERRUPT
     if entry.state is not State.COMPLETE:
@@ -203,6 +211,6 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
 
 
 def _again(view: JobView) -> str:
-    """Describe the earlier failed attempts, which a retrying Job does not otherwise show."""
+    """Return a message suffix such as " again after 2 failed attempts", or "" if no attempt has failed."""
     failures = view.evidence.restarts
     return f" again after {failures} failed {'attempt' if failures == 1 else 'attempts'}" if failures else ""

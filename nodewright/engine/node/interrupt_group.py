@@ -1,7 +1,8 @@
-"""A node's merged interrupt: which packages share it, when it starts, and what waits for it (INT-10 to INT-12a).
+"""Merges the pending interrupts of a node's packages into one, and decides when it starts (INT-10 to INT-12a).
 
-`install_lane` and `uninstall_lane` mark a package PARKED when it is ready for its interrupt. `form_groups` then groups
-the parked packages of the node.
+`install_lane` and `uninstall_lane` report `Progress.PARKED` for a package that is ready for its interrupt.
+`form_groups` then groups those packages. The package with the strongest interrupt is the group's `winner` and owns the
+Job.
 """
 
 from dataclasses import dataclass
@@ -21,7 +22,7 @@ from nodewright.model.reason import Code, Reason
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """The packages of a node that share its next interrupt, and the name of its Job (CON-13)."""
+    """The packages of a node that share its next interrupt, and the name of that interrupt's Job (CON-13)."""
 
     stage: Stage
     winner: str
@@ -34,7 +35,10 @@ class Group:
 def form_groups(
     scope: Scope, packages: tuple[PackageFacts, ...], jobs: NodeJobs, node: str
 ) -> tuple[tuple[PackageFacts, ...], Group | None]:
-    """Return the packages updated for the interrupt, and the group whose interrupt is due, or None."""
+    """Merge the node's pending interrupts.
+
+    Return the updated packages, and the `Group` whose interrupt is due or None.
+    """
     running = next((v for v in jobs.interrupts if not v.job.finished), None)
     if running is not None:
         reason = Reason(Code.INTERRUPT_RUNNING, f"interrupt Job {running.name} is running on the node", "that Job ends")
@@ -63,7 +67,10 @@ def form_groups(
 
 
 def _is_awaited(scope: Scope, package_facts: PackageFacts, stage: Stage) -> bool:
-    """Whether the package is progressing towards the same interrupt (INT-11). A failed or held package is not."""
+    """Whether the shared interrupt must wait for this package to reach it (INT-11).
+
+    It does not wait for a failed or blocked package.
+    """
     if (
         package_facts.entry is None
         or package_facts.stage is None
@@ -86,9 +93,10 @@ def _due(
     jobs: NodeJobs,
     node: str,
 ) -> tuple[tuple[PackageFacts, ...], Group | None]:
-    """Group the parked packages. The group is None while another Job may keep its name indefinitely.
+    """Group the packages that are ready for their interrupt.
 
-    Packages outside the interrupt must not wait for that name.
+    If another Job may keep the interrupt's Job name indefinitely, the packages that need that name form no group.
+    Otherwise the node's other packages would have to wait for the name too.
     """
     members = tuple(p.entry for p in parked if p.entry is not None)
     winner, interrupt = merged(each for p in parked for each in _owed(scope, p, stage))
@@ -131,7 +139,7 @@ def _owed(scope: Scope, package: PackageFacts, stage: Stage) -> list[tuple[str, 
 
 
 def _keeper(name: str, packages: tuple[PackageFacts, ...], jobs: NodeJobs, winner: str, stage: Stage) -> Reason | None:
-    """Return the reason if a failed interrupt's Job (JOB-8) or a foreign Job already has the name."""
+    """Return a reason to wait if the Job name is in use by a failed interrupt (JOB-8) or by another owner's Job."""
     if any(p.progress is Progress.FAILED and p.view is not None and p.view.name == name for p in packages):
         text = f"the {stage} of {winner} cannot start while Job {name} of a failed interrupt still exists"
         return Reason(Code.JOB_TERMINATING, text, "you delete that Job, or it expires")
@@ -141,7 +149,7 @@ def _keeper(name: str, packages: tuple[PackageFacts, ...], jobs: NodeJobs, winne
 def _held(
     packages: tuple[PackageFacts, ...], reason: Reason, running: JobView | None = None
 ) -> tuple[PackageFacts, ...]:
-    """Hold the packages that could start, because an interrupt is in progress on the node (INT-1, INT-11)."""
+    """Make the packages that could start wait for the interrupt that is in progress on the node (INT-1, INT-11)."""
     return tuple(
         msgspec.structs.replace(package, progress=Progress.WAITING, reason=package.reason or reason)
         if package.progress in (Progress.DUE, Progress.PARKED)

@@ -25,7 +25,7 @@ class Reboot(Enum):
 
 
 class JobView(msgspec.Struct, frozen=True, gc=False):
-    """One of the CR's own Jobs on a node.
+    """One of the NodeWright's own Jobs on a node, with its pods and its result.
 
     `package` is the package's name if the Job is for the version in the spec. `pods` are the Job's pods, newest last.
     """
@@ -46,19 +46,19 @@ class JobView(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def terminating(self) -> bool:
-        """Whether the Job is being deleted. It no longer counts, but its name is not free yet (JOB-8)."""
+        """Whether the Job is being deleted. A new Job cannot use the same name until the deletion finishes (JOB-8)."""
         return self.job.metadata.deletion_timestamp is not None
 
 
 class NodeJobs(msgspec.Struct, frozen=True, gc=False):
-    """The Jobs with a CR's labels on one node.
+    """The Jobs on one node that have a NodeWright's labels.
 
-    - `own`: the CR's Jobs.
-    - `strays`: Jobs of an earlier node with that name (JOB-11), or of an earlier NodeWright that was deleted with
+    - `own`: the Jobs that belong to the NodeWright.
+    - `strays`: Jobs of an earlier node with the same name (JOB-11), or of an earlier NodeWright that was deleted with
       `--cascade=orphan` (CHG-13).
-    - `taken`: the names of foreign Jobs.
-    - `working`: the unfinished own stage Jobs by package, including terminating ones, whose pods may still run.
-    - `interrupts`: the own interrupt Jobs, each for a group of packages.
+    - `taken`: the names of Jobs that have another owner.
+    - `working`: the unfinished stage Jobs in `own`, by package. It includes terminating Jobs, whose pods may still run.
+    - `interrupts`: the interrupt Jobs in `own`, each for a group of packages.
     - `abandoned`: running pods whose Job is gone. Their packages are in `working` too.
     """
 
@@ -71,11 +71,14 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
     abandoned: tuple[Pod, ...] = ()
 
     def named(self, name: str) -> JobView | None:
-        """Return the CR's Job with that name, or None."""
+        """Return the NodeWright's Job with that name, or None."""
         return self.names.get(name)
 
     def interrupt_of(self, entry: Entry) -> JobView | None:
-        """Return the interrupt Job of the entry's run, of any type. An edit does not affect a running one (INT-15)."""
+        """Return the interrupt Job of the entry's run, or None.
+
+        The interrupt's type is not compared, because editing the spec does not affect a running interrupt (INT-15).
+        """
         return next(
             (v for v in self.interrupts if v.claim.stage is entry.stage and entry.run == v.claim.run != ""), None
         )
@@ -102,7 +105,7 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
         )
 
     def leaving(self, name: str) -> bool:
-        """Whether a stray Job has the name. It is deleted automatically (JOB-11)."""
+        """Whether a Job in `strays` has this name. The operator deletes such a Job automatically (JOB-11)."""
         return any(job.metadata.name == name for job in self.strays)
 
 
@@ -115,9 +118,9 @@ def view_jobs(
 ) -> NodeJobs:
     """Classify a node's Jobs by owner.
 
-    A Job with another owner, such as a deleted CR of the same name, is never ours (CHG-13). Neither is one whose labels
-    do not match its name (CON-13). `seen` are the node's previous views, which are reused if Job and pods are
-    unchanged.
+    A Job does not belong to the NodeWright if it has another owner, such as a deleted NodeWright of the same name
+    (CHG-13), or if its labels do not match its name (CON-13). `seen` has the node's previous `JobView`s. Each is reused
+    if its Job and pods are unchanged.
     """
     if not jobs and not pods:
         return NO_JOBS
@@ -155,10 +158,10 @@ def _are_same(before: tuple[Pod, ...], now: tuple[Pod, ...]) -> bool:
 
 
 def _abandoned(owned: Mapping[str, tuple[Pod, ...]], jobs: tuple[Job, ...], strays: list[Job]) -> tuple[Pod, ...]:
-    """Return the unfinished pods whose Job is gone or is a stray.
+    """Return the unfinished pods whose Job is gone, or belongs to an earlier node or NodeWright with the same name.
 
-    `kubectl delete job` leaves pods to the garbage collector, which lets them terminate (B128). A recreated Node can be
-    the same host, where the old pods still run.
+    After `kubectl delete job`, the pods keep running until the garbage collector has terminated them (B128). A
+    recreated Node can be the same host, where the old pods still run.
     """
     gone = owned.keys() - ({job.metadata.uid for job in jobs} - {job.metadata.uid for job in strays})
     return (
@@ -181,12 +184,12 @@ def _working(own: list[JobView], abandoned: tuple[Pod, ...]) -> Mapping[str, tup
 
 
 def _is_somebody_elses(scope: Scope, job: Job, claim: Claim) -> bool:
-    """Whether the Job has or had another owner. An orphan of an earlier NodeWright with this name has none."""
+    """Whether the Job has or had another owner. False for a Job orphaned by an earlier NodeWright with this name."""
     return claim.owner_uid != scope.uid and (bool(job.metadata.owner_references) or not claim.owner_uid)
 
 
 def _is_claimed(scope: Scope, node: Node, job: Job, claim: Claim) -> bool:
-    """Whether the Job's name matches its labels. It does not after a manual edit of the labels (CON-13)."""
+    """Whether the Job's name matches its labels. They stop matching if a user edits the labels (CON-13)."""
     name, stage = job.metadata.name, claim.stage.value
     if claim.stage.is_interrupt:
         return any(

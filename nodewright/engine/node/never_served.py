@@ -1,7 +1,7 @@
 """Determines from a Node object whether the node may have served workloads (SAF-3a).
 
-The first write to a node that is behind the runtime-required taint sets the annotation `newNode`. It is removed
-permanently when the taint goes or a pod is evicted, so a node that is tainted again later is not new.
+The operator's first write to a node that has the runtime-required taint sets the annotation `newNode`. The annotation
+is removed permanently when the taint is removed or a pod is evicted, so a node that is tainted again later is not new.
 """
 
 from typing import Final
@@ -18,7 +18,7 @@ _LEGACY_TAINT: Final = Taint(LEGACY_RUNTIME_REQUIRED[0], LEGACY_RUNTIME_REQUIRED
 
 
 def may_be_new(node: Node, settings: PlanSettings) -> bool:
-    """Whether the node has always had the runtime-required taint. Its pods decide the rest."""
+    """Whether the node has always had the runtime-required taint. Whether it is really new also depends on its pods."""
     if not node.spec.taints:
         return False
     taint = Taint(settings.taint_key, settings.taint_effect, settings.taint_value)
@@ -27,7 +27,7 @@ def may_be_new(node: Node, settings: PlanSettings) -> bool:
 
 
 def is_untouched(node: Node) -> bool:
-    """Whether no operator of either API group has written an annotation on the node."""
+    """Whether the node has no annotation from this operator or from the legacy Skyhook operator."""
     return not any(key.startswith((keys.PREFIX, keys.LEGACY_PREFIX)) for key in node.metadata.annotations)
 
 

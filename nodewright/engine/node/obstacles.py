@@ -1,6 +1,6 @@
 """Finds the packages that cannot start because an invalid spec got past admission (LIF-4).
 
-The CR's condition `Stalled`/`InvalidSpec` names the field.
+The NodeWright's `Stalled` condition, with reason `InvalidSpec`, names the invalid field.
 """
 
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ class Obstacles:
         return self.packages.get(package)
 
     def in_one_cycle(self, one: str, other: str) -> bool:
-        """Whether each of the two depends on the other, so that neither can be the first."""
+        """Whether both packages are in the same dependency cycle."""
         return any(one in cycle and other in cycle for cycle in self.cycles)
 
 

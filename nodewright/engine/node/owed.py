@@ -18,11 +18,11 @@ _RANK: Final = {
 
 
 def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
-    """Return the package's pending interrupts: its own, and those of the entry's changed config keys (LIF-8).
+    """Return the package's pending interrupts: its `interrupt`, and the `configInterrupts` of changed keys (LIF-8).
 
-    An entry at an unfinished `interrupt`, such as a hand-written one, needs its own interrupt again. That does not
-    apply to an entry with changed keys, whose own has already run (CHG-3): a service restart must not turn into a
-    reboot.
+    An entry whose `interrupt` stage is unfinished, such as a hand-written entry, needs the package's `interrupt` again.
+    An entry with changed keys is the exception, because the package's `interrupt` has already run (CHG-3). Otherwise a
+    service restart could turn into a reboot.
     """
     if not (entry.config_keys or package.interrupt):
         return ()
@@ -39,9 +39,9 @@ def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
 
 
 def follow_interrupts(packages: Mapping[str, Package], entries: NodeState) -> NodeState:
-    """Clear the pending interrupt of packages that completed after it was removed from the spec.
+    """Clear the pending interrupt of each package that completed after its `interrupt` was removed from the spec.
 
-    An `interrupt` that is added again then applies only to the next version (LIF-8).
+    If `interrupt` is later added again, it applies only to the package's next version (LIF-8).
     """
     settled = {
         key: msgspec.structs.replace(entry, interrupt_pending=False)
@@ -56,9 +56,10 @@ def follow_interrupts(packages: Mapping[str, Package], entries: NodeState) -> No
 
 
 def merged(owed: Iterable[tuple[str, Interrupt]]) -> tuple[str, Interrupt]:
-    """Return the winning package and the merged interrupt: the highest rank, with all `service` units (INT-10).
+    """Merge several interrupts into one. Return the package with the strongest interrupt, and the result (INT-10).
 
-    Only a reboot covers these services, because `restartAllServices` just reloads kernel parameters (SAF-9).
+    The result has the strongest type. Unless that is a reboot, it also lists the units of all `service` interrupts,
+    because `restartAllServices` only reloads kernel parameters (SAF-9).
 
     Raises:
         ValueError: `owed` is empty.
@@ -83,7 +84,7 @@ def kept_interrupt(entry: Entry) -> Interrupt | None:
 
 
 def keep_interrupt(interrupt: Interrupt) -> msgspec.Raw:
-    """Encode an interrupt for `kept_interrupt`."""
+    """Encode an interrupt to store it in an entry. `kept_interrupt` decodes it."""
     return msgspec.Raw(msgspec.json.encode(_Kept(interrupt.type.value, interrupt.services)))
 
 
@@ -106,7 +107,7 @@ def runs_drained(entry: Entry, stage: Stage, package: Package) -> bool:
 
 
 def needs_cordon(entry: Entry, stage: Stage, package: Package) -> bool:
-    """Whether the stage, or one that follows it, needs the node's cordon (INT-16)."""
+    """Whether this stage or a later stage of the package needs the node to be cordoned (INT-16)."""
     if stage in (Stage.POST_INTERRUPT, Stage.INTERRUPT, Stage.UNINSTALL, Stage.UNINSTALL_INTERRUPT):
         return True
     return runs_drained(entry, stage, package) or bool(owed_interrupts(entry, package))

@@ -1,4 +1,4 @@
-"""The progress of a package on a node, which the install and uninstall lanes compute."""
+"""The types that describe a package's progress on a node. `install_lane` and `uninstall_lane` compute them."""
 
 from datetime import datetime
 from enum import Enum, auto
@@ -25,10 +25,10 @@ class Progress(Enum):
 
 
 class PackageFacts(msgspec.Struct, frozen=True, gc=False):
-    """A package on a node.
+    """The state of one package on one node.
 
-    `stage` and `entry` are what runs or would start. `run` is its run token, empty for a new run. `job_name` is the
-    name of the stage's Job (CON-13).
+    `stage` is the stage that is running or would start next, and `entry` is the package's entry for it. `run` is the
+    stage's run token, empty for a new run. `job_name` is the name of the stage's Job (CON-13).
     """
 
     name: str
@@ -44,7 +44,7 @@ class PackageFacts(msgspec.Struct, frozen=True, gc=False):
 
 
 def waits_for_old(what: str, *, pod: str = "") -> Reason:
-    """Return the reason to wait for an old Job of the stage or package (JOB-8), or a `pod` without one (JOB-9a)."""
+    """Return the reason for waiting until an old Job is gone (JOB-8), or until a deleted Job's `pod` ends (JOB-9a)."""
     if pod:
         return Reason(
             Code.JOB_TERMINATING, f"waiting for pod {pod} of {what} to end; its Job was deleted", "the pod ends"
@@ -53,13 +53,16 @@ def waits_for_old(what: str, *, pod: str = "") -> Reason:
 
 
 def name_taken(job: str, stage: Stage) -> Reason:
-    """Return the reason when a foreign Job has the name that the stage needs."""
+    """Return the reason for waiting when another owner's Job has the name that the stage needs."""
     text = f"Job {job} already exists and has another owner"
     return Reason(Code.JOB_NAME_TAKEN, text, "you delete that Job, or its owner does", stage=stage.value)
 
 
 def retry_at(view: JobView) -> float | None:
-    """When a stage that failed without proof runs again (JOB-6), None until the Job has ended."""
+    """Return when to retry a stage that failed with no sign that the package caused it (JOB-6).
+
+    Return None until the Job has ended.
+    """
     end = view.job.condition("Failed")
     if end is None:
         return None

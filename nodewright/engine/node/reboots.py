@@ -1,8 +1,8 @@
 """A reboot is finished when the Node is Ready with a boot ID that differs from the one on its Job (SAF-5).
 
-The Job is not enough, since it succeeds as soon as the host begins to shut down. `follow_reboots` corrects
-the state of each reboot Job to match what the Node reports. It does not read the clock. When a deadline passes, the
-operator annotates the Job (`reboot_deadline`), so the outcome survives a restart.
+The Job's success proves too little, since the Job succeeds as soon as the host begins to shut down. `follow_reboots`
+corrects the state of each reboot Job to match what the Node reports, without reading the clock. When a deadline passes,
+the operator annotates the Job (`reboot_deadline`), so the outcome survives an operator restart.
 """
 
 import msgspec
@@ -33,17 +33,20 @@ def follow_reboots(settings: PlanSettings, node: Node, entries: NodeState, jobs:
 
 
 def may_be_rebooting(job: Job) -> bool:
-    """Whether the Job is a reboot that has succeeded and is not recorded yet."""
+    """Whether this is a succeeded reboot Job whose result is not yet recorded in node state."""
     return bool(job.metadata.annotations.get(keys.BOOT_ID)) and not job.marked and job.condition("Complete") is not None
 
 
 def is_rebooting(job: Job, node: Node, settings: PlanSettings) -> bool:
-    """Whether the node has yet to come back from the reboot of a succeeded Job, of any NodeWright."""
+    """Whether this reboot Job has succeeded but the node has not come back yet. Any NodeWright may own the Job."""
     return bool(settings.reboot_confirm_timeout) and may_be_rebooting(job) and _back_since(job, node) is None
 
 
 def reboot_deadline(settings: PlanSettings, node: Node, view: JobView) -> tuple[float, str] | None:
-    """Return the deadline of the wait for the node and the Job annotation that records it; None without one."""
+    """Return when to stop waiting for a rebooting node, and the annotation to set on the Job at that time.
+
+    Return None if there is no deadline.
+    """
     if view.reboot not in (Reboot.AWAITED, Reboot.TIMED_OUT):
         return None
     job, deadlines = view.job, []

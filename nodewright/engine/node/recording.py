@@ -1,6 +1,7 @@
 """Records the results of Jobs and pods in node state (JOB-3 to JOB-6, LIF-11, LIF-12a).
 
-A Job affects only an entry with its stage and run. It never creates an entry (JOB-4) or changes a complete one (JOB-5).
+A Job affects only an entry that has the same stage and run token. A Job never creates an entry (JOB-4) or changes a
+complete entry (JOB-5).
 """
 
 from collections.abc import Iterable
@@ -16,10 +17,10 @@ from nodewright.workloads.claims import package_label
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """A stage that ended in this reconcile, for the events of JOB-17.
+    """A stage that ended in this reconcile and is to be reported in events (JOB-17).
 
-    `told` means that the restart limit's event has already reported it (INT-13b). `others` are the other packages and
-    versions of a merged interrupt (INT-12).
+    `told` means that a `RestartLimitExceeded` event has already reported the failure (INT-13b). `others` has the name
+    and version of each other package that shared the interrupt (INT-12).
     """
 
     package: str
@@ -64,10 +65,11 @@ def record(state: NodeState, views: Iterable[JobView]) -> Recorded:
 
 
 def _record_interrupt(entries: dict[str, Entry], view: JobView) -> tuple[dict[str, Entry], list[Ended]]:
-    """Record an interrupt's Job for its whole group: all entries complete in one write, or none (INT-12).
+    """Record an interrupt Job's result in the entries of all packages that share it (INT-12).
 
-    Only the winner's entry shows failures. The others are `skipped` until the interrupt completes. A completed
-    `uninstall-interrupt` removes the entries (INT-12a).
+    All these entries complete in the same write. Only the package that owns the Job shows failures, and the other
+    entries are `skipped` until the interrupt completes. A completed `uninstall-interrupt` removes the entries
+    (INT-12a).
     """
     members = {key: moved for key, entry in entries.items() if speaks_for(view, moved := _adopted(entry, view))}
     members = {key: entry for key, entry in members.items() if entry.state is not State.COMPLETE}
@@ -105,7 +107,7 @@ def _interrupted(entry: Entry) -> Entry:
 def speaks_for(view: JobView, entry: Entry) -> bool:
     """Whether the Job is for the entry's stage and run (LIF-12a).
 
-    No Job is for a superseded version's entry (CHG-6).
+    Always False for the entry of a version that another version has superseded (CHG-6).
     """
     return (
         entry.state is not State.UNKNOWN
@@ -116,7 +118,10 @@ def speaks_for(view: JobView, entry: Entry) -> bool:
 
 
 def _adopted(entry: Entry, view: JobView) -> Entry:
-    """Let an entry without a run, as users and older software write it, adopt a matching unfinished Job (LIF-12a)."""
+    """Copy the run token of a matching unfinished Job to an entry that has none (LIF-12a).
+
+    Users and older software write entries without a run token.
+    """
     if entry.run or entry.stage is not view.claim.stage or entry.state in (State.COMPLETE, State.SKIPPED):
         return entry
     if view.job.finished or view.job.condition("FailureTarget") is not None or view.terminating or not view.matches:
@@ -127,7 +132,7 @@ def _adopted(entry: Entry, view: JobView) -> Entry:
 
 
 def advance(entry: Entry, view: JobView) -> Entry:
-    """Return the entry updated by the Job's result, if the Job is for it."""
+    """Return the entry updated with the Job's result, or unchanged if the Job is for another stage or run."""
     if not speaks_for(view, entry) or entry.state is State.COMPLETE:
         return entry
     # The count never falls within a run, although a terminating failed pod (JOB-7) no longer counts.
@@ -163,7 +168,7 @@ def _endings(before: Entry, after: Entry, view: JobView) -> list[Ended]:
 
 
 def failed_for_good(entry: Entry, view: JobView) -> bool:
-    """Whether the Job shows that the stage has failed permanently (JOB-6). FailureTarget is enough."""
+    """Whether the Job shows that the stage has failed permanently (JOB-6). The `FailureTarget` condition counts too."""
     if not speaks_for(view, entry) or entry.state is not State.ERRORING:
         return False
     return view.evidence.verdict in (Verdict.FAILED, Verdict.UNPROVEN)

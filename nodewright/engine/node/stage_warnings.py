@@ -1,6 +1,7 @@
 """Warnings about stages that are stuck (JOB-1, JOB-14, JOB-15, JOB-15a).
 
-Each becomes one Warning event and a reason for `explain`. No clock is read: a warning has the time at which it is due.
+Each warning becomes one Warning event and a reason for `explain`. This module reads no clock: each warning carries the
+time from which it applies.
 """
 
 from collections.abc import Iterable
@@ -20,7 +21,10 @@ OVERDUE_GRACE_SECONDS = 30.0
 DELETION_GRACE_SECONDS = 60.0
 RESUME_GRACE_SECONDS = 120.0
 NUDGE_SECONDS = 330.0
-"""The Job controller stops waiting for a pod that it missed after five minutes, but has no timer for it (JOB-9b)."""
+"""How long to wait before annotating a Job that has no pod, to make the Job controller sync it again (JOB-9b).
+
+The controller gives up on a missed pod event after five minutes, but notices that only on its next sync.
+"""
 LONGEST_NUDGE_SECONDS = 3600.0
 
 
@@ -85,7 +89,7 @@ def _not_ended(pod: Pod, node: str) -> StageWarning:
 
 
 def _stage(meta: ObjectMeta) -> str:
-    """Return the stage in the label, or `Reconcile`. Anyone can write the label, so it is validated (OBS-6a)."""
+    """Return the stage from the stage label, or `Reconcile` if the label is not a valid stage (OBS-6a)."""
     named = meta.labels.get(keys.LABEL_STAGE, "")
     return named if named in tuple(Stage) else "Reconcile"
 
@@ -111,7 +115,8 @@ def _without_pods(node: Node, view: JobView) -> list[StageWarning]:
 def _awaits_pod_since(view: JobView) -> float | None:
     """Return the earliest time at which the Job controller could create the next pod, or None if that is unknown.
 
-    After a failed attempt it backs off for 10 s to 10 min, as the operator does between Jobs.
+    After a failed attempt, the Job controller backs off for 10 s to 10 min. The operator uses the same backoff between
+    Jobs.
     """
     resumed = next((c for c in view.job.status.conditions if c.type == "Suspended" and c.status == "False"), None)
     began = seconds(resumed.last_transition_time) if resumed else seconds(view.job.metadata.creation_timestamp)
@@ -127,7 +132,10 @@ def _awaits_pod_since(view: JobView) -> float | None:
 
 
 def nudge_at(job: Job, no_pod: StageWarning) -> float:
-    """When to nudge the Job of a `PodNotCreated` warning: at growing intervals, an hour at most (JOB-9b)."""
+    """Return when to annotate a Job that has no pod, so that the Job controller syncs it again (JOB-9b).
+
+    The intervals grow, up to an hour.
+    """
     awaited = no_pod.due - POD_GRACE_SECONDS
     last = max(awaited, seconds(job.metadata.annotations.get(keys.NUDGED)))
     return last + min(max(last - awaited, NUDGE_SECONDS), LONGEST_NUDGE_SECONDS)
@@ -180,9 +188,10 @@ def _prepares(pod: Pod) -> bool:
 
 
 def needs_fresh_job(node: Node, view: JobView, now: float) -> tuple[bool, float | None]:
-    """Return whether a resumed Job has had no pod for two minutes on a Ready node (JOB-15a), and when to check again.
+    """Return whether to replace a resumed Job, and when to check again (JOB-15a).
 
-    Pods that failed before the suspension are ignored.
+    A Job is replaced if it has had no pod for two minutes although its node is Ready. Pods that failed before the Job
+    was suspended are ignored.
     """
     resumed = next((c for c in view.job.status.conditions if c.type == "Suspended" and c.status == "False"), None)
     if resumed is None or view.job.spec.suspend or view.job.finished or view.job.status.active:

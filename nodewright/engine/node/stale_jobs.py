@@ -1,4 +1,4 @@
-"""Which of a node's Jobs no longer belong to its state and must be deleted (JOB-6, JOB-8, JOB-10)."""
+"""Finds the Jobs of a node that no longer match node state or the spec and must be deleted (JOB-6, JOB-8, JOB-10)."""
 
 from collections.abc import Mapping
 
@@ -11,7 +11,7 @@ from nodewright.workloads.claims import package_label
 
 
 def backs_off(view: JobView, entries: NodeState) -> bool:
-    """Whether the Job failed without evidence, and its stage is to be retried unchanged (JOB-6).
+    """Whether the Job failed with no sign that the package caused it, so its stage is retried after a backoff (JOB-6).
 
     False if a user has restarted or changed the stage.
     """
@@ -28,8 +28,9 @@ def by_package_label(entries: NodeState) -> Mapping[str, Entry]:
 def is_stale(scope: Scope, view: JobView, entries: NodeState, labelled: Mapping[str, Entry]) -> str | None:
     """Return why a Job must be deleted, or None.
 
-    An unfinished Job is stale if it no longer matches (JOB-10), and a finished one if it would occupy its stage's name
-    (JOB-8). The back-off before a retry (JOB-6) is not checked here. `labelled` comes from `by_package_label`.
+    An unfinished Job is stale if it no longer matches the spec or node state (JOB-10). A finished Job is stale if a new
+    run of its stage would need the Job's name (JOB-8). The backoff before a retry (JOB-6) is not checked here.
+    `labelled` comes from `by_package_label`.
     """
     if view.terminating:
         return None
@@ -39,7 +40,7 @@ def is_stale(scope: Scope, view: JobView, entries: NodeState, labelled: Mapping[
 
 
 def _spoken_for(view: JobView, entries: NodeState, labelled: Mapping[str, Entry]) -> Entry | None:
-    """Return the entry of a finished Job. For a merged interrupt, it is the one that shows its state (INT-12)."""
+    """Return the entry of a finished Job. For a shared interrupt, prefer the entry that is not `skipped` (INT-12)."""
     if view.claim.stage.is_interrupt:
         members = [entry for entry in entries.values() if speaks_for(view, entry)]
         shown = next((entry for entry in members if entry.state is not State.SKIPPED), None)

@@ -17,7 +17,10 @@ from nodewright.model.reason import Code, Reason
 
 
 def follow_uninstalls(scope: Scope, entries: NodeState, jobs: NodeJobs) -> NodeState:
-    """Return node state updated for the uninstalls of the spec or of a deletion, dependents first (CHG-7)."""
+    """Return node state updated for the packages to uninstall, dependents first (CHG-7).
+
+    An uninstall is requested in the spec, or by deleting the NodeWright.
+    """
     concerned = scope.uninstalls | {entry.name for entry in entries.values() if entry.stage.is_uninstall}
     for name in reversed(scope.order) if concerned else ():
         if name not in concerned:
@@ -34,7 +37,10 @@ def follow_uninstalls(scope: Scope, entries: NodeState, jobs: NodeJobs) -> NodeS
 
 
 def follow_cancels(scope: Scope, entries: NodeState) -> NodeState:
-    """Restore the entries whose uninstall was cancelled before it started (CHG-9). `follow_uninstalls` has the rest."""
+    """Restore the entries whose uninstall was cancelled before it started (CHG-9).
+
+    `follow_uninstalls` handles an uninstall that is cancelled after it started.
+    """
     back = {
         key: before
         for key, entry in entries.items()
@@ -117,7 +123,7 @@ def _due(entry: Entry, stage: Stage, generation: int, kept: msgspec.Raw | None) 
 def uninstall_facts(
     scope: Scope, name: str, entries: NodeState, jobs: NodeJobs, *, node: str, held: Reason | None
 ) -> PackageFacts | None:
-    """Return the progress of a package's uninstall, or None if the package is in the install lane."""
+    """Return the progress of a package's uninstall, or None if the package is not being uninstalled."""
     present = [entry for entry in entries.values() if entry.name == name and entry.state is not State.UNKNOWN]
     entry = next((each for each in present if each.stage.is_uninstall), None)
     if entry is None:

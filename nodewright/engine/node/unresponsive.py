@@ -1,7 +1,8 @@
-"""Warns of nodes whose kubelet has ignored their pod for ten minutes (JOB-15b). They keep their slot.
+"""Warns about nodes whose kubelet has not acted on a stage's pod for ten minutes (JOB-15b).
 
-The signs are a pod that was never acknowledged, a deleted pod that does not terminate, and repeatedly rejected pods.
-The duration of the rejections is derived from the number of consecutive unproven failures (JOB-6).
+Such nodes still count against the budget. The signs are a pod that was never acknowledged, a deleted pod that does not
+terminate, and repeatedly rejected pods. How long pods have been rejected is estimated from the number of consecutive
+failures that the package did not cause (JOB-6).
 """
 
 from collections.abc import Iterable
@@ -23,7 +24,7 @@ WAY_OUT: Final = f"recover the node, label it {keys.IGNORE_LABEL}=true, or delet
 
 
 def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarning, ...]:
-    """Return one warning for the node, due ten minutes after the first sign, or none if its kubelet responds."""
+    """Return a warning if the node's kubelet seems unresponsive. It is due ten minutes after the first sign."""
     signs = [sign for view in views if (sign := _sign(node, view)) is not None]
     if not signs:
         return ()
@@ -32,15 +33,19 @@ def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarnin
 
 
 def does_not_end(node: Node, pod: str, since: float) -> StageWarning:
-    """The warning for a pod that a drain waits for, due ten minutes after its deletion time."""
+    """Return the warning for a terminating pod that blocks a drain.
+
+    It is due ten minutes after the pod's deletion time.
+    """
     text = f"pod {pod} on {node.name} is stuck terminating and blocks the drain: {_of_node(node)}"
     return StageWarning(Code.UNRESPONSIVE, "", node.name, text, since + PATIENCE_SECONDS)
 
 
 def stalls_at(warning: StageWarning, settings: PlanSettings) -> float:
-    """Return when the warning stalls an otherwise idle rollout.
+    """Return when the problem in this warning makes an otherwise idle rollout count as stalled.
 
-    That is after the stage timeout, or an hour if there is none. For a pod that is not created, it is after a minute.
+    That is once the problem has lasted for the stage timeout, or an hour if no timeout is set. For a pod that is not
+    created, it is after a minute.
     """
     if warning.code is Code.POD_NOT_CREATED:
         return warning.due + POD_GRACE_SECONDS
@@ -90,12 +95,12 @@ def _sign(node: Node, view: JobView) -> tuple[float, str, str] | None:
 
 
 def _spent(unproven: int) -> float:
-    """Return the minimum backoff in seconds that preceded a Job with this many unproven failures."""
+    """Return the least total backoff, in seconds, after this many failures that the package did not cause."""
     return sum(UNPROVEN.after(n + 1) for n in range(min(unproven, 10)))
 
 
 def _of_node(node: Node) -> str:
-    """The node's own reason for not being ready."""
+    """Describe the node's Ready condition for a message."""
     ready = next((c for c in node.status.conditions if c.type == "Ready"), None)
     if ready is None:
         return "the node has no Ready condition"

@@ -1,6 +1,6 @@
 """Updates a package's entries when its version in the spec changes (CHG-6).
 
-`facts` calls it after the Job results are recorded.
+The `facts` module calls these functions after it has recorded the Job results.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -17,10 +17,10 @@ from nodewright.model.node_state import Entry, NodeState, Stage, State
 
 
 def forget_unbegun(scope: Scope, entries: NodeState, label_of: Mapping[str, str], jobs: Iterable[JobView]) -> NodeState:
-    """Mark a first stage as not started if no step ran and its version has left the spec (CHG-6).
+    """Mark an `apply` or `upgrade` as not started if no step ran and its version is no longer in the spec (CHG-6).
 
-    This covers a version whose image cannot be pulled: the host has nothing of it to undo. If a step starts after all
-    while the Job is being deleted, the entry gets its run back.
+    This covers a version whose image cannot be pulled, which leaves nothing to undo on the host. If a step does start
+    while the Job is being deleted, the entry gets its run token back.
     """
     first = (Stage.APPLY, Stage.UPGRADE)
     former = [v for v in jobs if v.package is None and v.claim.stage in first and v.pods and not v.job.finished]
@@ -89,13 +89,13 @@ def _follow(
 
 
 def _ran_since(other: Entry, current: Entry, generation: int) -> bool:
-    """Whether a stage of another version ran after the current version's.
+    """Whether a stage of the `other` version ran more recently than a stage of the `current` version.
 
-    Generations decide, unless the CR was recreated (CHG-13) or older software wrote none. A completed apply or upgrade
-    removes or supersedes the other entries, so an entry still at one of these stages is newer than one that is past
-    them.
+    The entries' generations are compared, unless the NodeWright was recreated (CHG-13) or older software recorded no
+    generation. In those cases, an entry that is still at `apply` or `upgrade` is newer than an entry that is past them,
+    because completing either stage removes or supersedes the other versions' entries.
     """
-    if current.generation < other.generation <= generation:  # a higher one is from an earlier CR of that name
+    if current.generation < other.generation <= generation:  # higher: from a deleted NodeWright of this name
         return True
     return _is_at_first_stage(other) and not _is_at_first_stage(current)
 
@@ -118,9 +118,10 @@ def most_recent(scope: Scope, entries: Collection[Entry]) -> Entry:
 
 
 def _next_version(scope: Scope, name: str, package: Package, installed: Collection[Entry]) -> Entry:
-    """Return the entry of a version that follows the `installed` ones.
+    """Return the first entry of the spec's version on a node that has the `installed` versions.
 
-    A higher version is an upgrade. Where no version's `apply` has succeeded, `apply` runs before it (SAF-6).
+    A higher version starts at `upgrade`. If `apply` has not succeeded for any installed version, `apply` runs before
+    `upgrade` (SAF-6).
     """
     change = compare_versions(have=most_recent(scope, installed).version, want=package.version)
     if change is not VersionChange.INCREASE:
@@ -156,8 +157,9 @@ def only_due(entry: Entry) -> Entry:
 def restarted(entry: Entry, stage: Stage, package: Package, *, run: str, generation: int, config: str) -> Entry:
     """Return the entry at the start of a stage (LIF-12).
 
-    `config` is the digest of what the stage's pod mounts (CON-10). An install whose configuration has changed gets the
-    current generation, because the old copy directory still has the files of removed keys (CHG-2, CON-20).
+    `config` is the digest of the data that the stage's pod mounts (CON-10). If the configuration has changed during an
+    install, the entry gets the current generation. The package is then copied to a new directory on the host, because
+    the old directory still has the files of removed keys (CHG-2, CON-20).
     """
     goes_on_with_other_data = is_of_other_config(entry, config) and not stage.is_uninstall
     is_recorded = entry.version != package.version and bool(entry.image)  # an older version keeps its image (SAF-10)

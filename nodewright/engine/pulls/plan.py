@@ -37,7 +37,7 @@ class PullWrites:
     deadlines: Sequence[float] = ()
 
     def merged(self, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
-        """Return `plans` with these writes merged in. A node has one plan per reconcile."""
+        """Return `plans` with these writes merged in, because a node has only one plan per reconcile."""
         if not self.plans:
             return plans
         left = dict(self.plans)
@@ -45,7 +45,10 @@ class PullWrites:
 
 
 def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: NodeCache) -> PullWrites:
-    """Plan the pulls. `holds` are those of all constraints. Without `prePullImages`, only leftover Jobs are deleted."""
+    """Plan the image pulls. Without `prePullImages`, only leftover pull Jobs are deleted.
+
+    `holds` is the combined result of all constraints.
+    """
     pulls, snapshot = holds.pulls, situation.snapshot
     plans = {plan.node.name: plan for plan in _deletes(situation, cache, pulls)}
     if pulls is None:
@@ -66,7 +69,11 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:
-    """Yield the pulls to start. A compartment pulls ahead on up to its budget of nodes, and more for free slots."""
+    """Yield the pulls to start.
+
+    In each compartment, as many nodes as the budget allows may pull in advance. More may pull if the budget is not used
+    up and those nodes cannot start.
+    """
     snapshot, now = situation.snapshot, situation.now
     failed = [each for each in pulls.nodes.values() if each.failure]
     if sum(now < each.ended_at(now) + FAILURE_SECONDS for each in failed) >= MOST_FAILURES:
@@ -97,7 +104,7 @@ def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) ->
 
 
 def _budget(situation: Situation, decided: Decided, name: str) -> int:
-    """The compartment's budget, or the `maxUnavailable` of its MaintenancePolicies if that is less."""
+    """Return the compartment's budget, or the `maxUnavailable` of its MaintenancePolicies if that is less."""
     nodes, budget = decided.labelled[name], decided.layout.compartments[name].ceiling
     for policy in situation.snapshot.maintenance:
         limit = policy.spec.max_unavailable if policy.spec is not None else None
@@ -114,7 +121,7 @@ def _may_start(situation: Situation, each: Pull) -> bool:
 
 
 def _is_rejected(situation: Situation, each: Pull) -> bool:
-    """Whether the API server has rejected the Job, and its backoff has not expired."""
+    """Whether the API server has rejected the pull Job, and the retry is not due yet."""
     answer = situation.snapshot.refused.get(job_key(each.job_name(situation.scope.name)))
     return answer is not None and situation.now < retry_after(answer)
 
@@ -163,7 +170,7 @@ def _plan(
     creates: tuple[JobCreate, ...] = (),
     job_deletes: tuple[JobDelete, ...] = (),
 ) -> NodePlan:
-    """Return a plan with these writes that leaves the node's pick unchanged."""
+    """Return a plan that makes these writes and leaves the node's batch membership unchanged."""
     facts = situation.facts.get(node.name)
     kept = facts.pick if facts is not None and facts.pick is not None and (facts.pick.over or facts.involved) else None
     begun = facts is not None and is_at_work(facts)

@@ -25,14 +25,14 @@ IN_LINE: Final = Reason(
 )
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 START_SECONDS: Final = 120.0
-"""A pull has failed if no kubelet has acknowledged its pod by then."""
+"""A pull fails if no kubelet has acknowledged its pod this long after the Job was created."""
 _TIMEOUT_SECONDS: Final = 3600.0
 """The timeout of one attempt if no stage timeout is set."""
 
 
 @dataclass(slots=True)
 class Pull:
-    """The pull of a node that has work left and has not started."""
+    """The image pull for a node that needs work but has not started it."""
 
     node: NodeFacts
     images: Images
@@ -62,7 +62,10 @@ class Pull:
         return shorten(last.message) or "the pull failed" if last is not None and last.failures else ""
 
     def ended_at(self, now: float) -> float:
-        """Return when the stored attempt ended. A time in the future gives 0, so that it cannot delay a retry."""
+        """Return when the attempt stored on the Node ended.
+
+        A time in the future gives 0, so that it cannot delay a retry.
+        """
         moment = seconds(self.stored.time) if self.stored is not None else 0.0
         return moment if moment <= now else 0.0
 
@@ -77,9 +80,9 @@ class Pulls:
 
     nodes: Mapping[str, Pull]
     held: Mapping[str, Reason]
-    """The nodes that earlier constraints hold."""
+    """The nodes that may not start because of a constraint that is applied before the pull constraint."""
     may_start: bool
-    """False while an earlier constraint holds every node."""
+    """Whether pulls may start. False while a constraint applied before the pull constraint blocks every node."""
 
 
 def own_pull_jobs(snapshot: Snapshot) -> list[Job]:
@@ -120,7 +123,10 @@ def _images(scope: Scope, node: NodeFacts) -> Images:
 
 
 def _stored(text: str | None, images: Images) -> PullResult | None:
-    """Return the stored result if it applies: a success to any subset of its images, a failure to the same set."""
+    """Return the pull result that is stored on the Node, if it applies to `images`.
+
+    A success applies if it covers all of `images`. A failure applies only if it is for exactly these images.
+    """
     stored = pull.parse(text)
     known = images.keys() - {UNKNOWN_AGENT_IMAGE}
     if stored is None or not known.issubset(stored.images):

@@ -1,1 +1,1 @@
-"""The steps of a reconcile, shared by rollouts and uninstalls. Each applies the rules and updates the cache."""
+"""The steps of a reconcile, shared by rollouts and uninstalls. Each step calls the rules and updates the cache."""

@@ -1,4 +1,4 @@
-"""Step 3: form batches from the nodes that no constraint holds."""
+"""Step 3: form batches from the nodes that no constraint blocks."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -29,7 +29,10 @@ from nodewright.model.times import rfc3339
 
 @dataclass(frozen=True, slots=True)
 class Batches:
-    """The batches as a reconcile finds them. `layout` is a Reason if there is no usable policy (ROL-16)."""
+    """The state of the batches at the start of a reconcile.
+
+    `layout` is a Reason if the DeploymentPolicy is missing or unusable (ROL-16).
+    """
 
     nodes: Nodes
     cohorts: Cohorts
@@ -44,11 +47,11 @@ class Batches:
 
     @property
     def claimed(self) -> frozenset[str]:
-        """The nodes that this NodeWright or a later one has claimed (BUD-10)."""
+        """The nodes with MaintenancePolicy budget reserved by this NodeWright or one that runs after it (BUD-10)."""
         return frozenset() if self.budgets is None else self.budgets.shared
 
     def form(self, holds: Holds) -> Decided:
-        """Decide what each node may do under these holds. Pure."""
+        """Decide what each node may do, given the result of the constraints (`holds`). It has no side effects."""
         if isinstance(self.layout, Reason):
             return self._with_returns(hold_all(self.nodes.facts, self.before, self.layout, busy=self.busy), holds)
         common = replace(self.common, hold=holds.everywhere)
@@ -70,7 +73,10 @@ class Batches:
         )
 
     def candidates(self, holds: Holds) -> list[NodeFacts]:
-        """The nodes that would start under these holds: first those that resume (ROL-10a), then by ROL-13a."""
+        """Return the nodes that would start, given the result of the constraints (`holds`).
+
+        Nodes that resume their work come first (ROL-10a). The rest are sorted by `NodeFacts.preference` (ROL-13a).
+        """
         picked = (self.nodes.facts[name] for name, each in self.form(holds).decisions.own.items() if is_picked(each))
         starting = (node for node in picked if not is_at_work(node))
         return sorted(starting, key=lambda node: (not node.is_member, node.preference))
@@ -85,7 +91,11 @@ def read_batches(
     leaving: Sequence[Pick] = (),
     left: Mapping[str, int] | None = None,
 ) -> Batches:
-    """Read the batches from picks and status. `leaving` and `left` are the picks and slots of unselected nodes."""
+    """Read the current batches from the nodes' membership records (`Pick`) and the NodeWright's status.
+
+    `leaving` has the membership records of nodes that are no longer selected. `left` counts the unselected nodes that
+    still use budget.
+    """
     snapshot, spec = context.snapshot, context.scope.spec
     policy, obstacle = policy_of(spec, snapshot.policies)
     cohorts = cache.cohorts.of(nodes.facts, policy if obstacle is None else None, snapshot.busy)
@@ -123,7 +133,10 @@ def is_picked(decision: Decision) -> bool:
 
 
 def _resets_batches(spec: NodeWrightSpec, policy: DeploymentPolicySpec | None) -> bool:
-    """Whether batch state resets on completion: the NodeWright's option, else the policy's, else yes (ROL-15)."""
+    """Whether batch state is reset when the rollout completes (ROL-15).
+
+    The NodeWright's option overrides the DeploymentPolicy's, and the default is True.
+    """
     own = spec.deployment_policy_options.reset_batch_state_on_completion
     if own is not None:
         return own
@@ -131,7 +144,10 @@ def _resets_batches(spec: NodeWrightSpec, policy: DeploymentPolicySpec | None) -
 
 
 def _room_for_picks(cache: NodeCache, facts: Mapping[str, NodeFacts], busy: Mapping[str, Pick | None]) -> int:
-    """Return how many nodes may start without batches: the limit, minus writes in flight and continuing nodes."""
+    """Return how many nodes may start in this reconcile if the rollout has no batches.
+
+    That is the per-reconcile node limit, minus the nodes that have writes in flight or are continuing their work.
+    """
     continuing = sum(name in facts and name not in busy and _continues(facts[name]) for name in cache.unplanned)
     return max(0, cache.limit - continuing - len(busy))
 

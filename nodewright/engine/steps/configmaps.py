@@ -17,7 +17,10 @@ _NO_CONFIGMAPS: Final = ConfigMaps((), (), {}, None)
 
 
 def plan_configmaps(cache: NodeCache, snapshot: Snapshot, turn: Turn, now: float) -> ConfigMaps | None:
-    """Plan the packages' ConfigMaps and update the facts to match (CHG-1, CHG-2). None while nodes are stale."""
+    """Plan the packages' ConfigMaps and update the nodes' facts to match (CHG-1, CHG-2).
+
+    Return None if some nodes are left to evaluate in the next reconcile.
+    """
     cr, scope, mode, facts = snapshot.cr, cache.scope, mode_of(snapshot.cr), cache.selected
     # A node that has a package with a configuration must still learn that it was removed (CHG-2, CHG-5b).
     if not scope.mounts and not snapshot.objects.configmaps_of(cr.name) and not cache.configured:

@@ -1,4 +1,4 @@
-"""Step 1: evaluate the nodes. Their facts come from the cache where they are current, and from the rules otherwise."""
+"""Step 1: evaluate the nodes. Cached facts are reused if they are current, and recomputed otherwise."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ from nodewright.model.write_key import Verb
 
 @dataclass(frozen=True, slots=True)
 class Nodes:
-    """The selected nodes, evaluated. `gates` leaves out the open ones."""
+    """The selected nodes after evaluation. `gates` omits the nodes whose `Gate` is `OPEN`."""
 
     facts: Mapping[str, NodeFacts]
     gates: Mapping[str, Gate]
@@ -45,7 +45,7 @@ class Nodes:
 
 
 def update_facts(cache: NodeCache, snapshot: Snapshot) -> bool:
-    """Evaluate the nodes that changed. Returns False if the limit left some for the next reconcile."""
+    """Evaluate the nodes that changed. Return False if the node limit left some of them for the next reconcile."""
     if not cache.records and cache.scope.mounts and not cache.scope.deleting:
         # Start with the usual result of `use_configs`, so that most nodes are evaluated only once.
         cache.configs = config_targets(cache.scope, snapshot, {}, (), mode_of(snapshot.cr))[0]
@@ -54,7 +54,7 @@ def update_facts(cache: NodeCache, snapshot: Snapshot) -> bool:
 
 
 def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
-    """Re-evaluate the nodes with these package configurations. The result is as for `update_facts`."""
+    """Re-evaluate the nodes with these package configurations. Return False if some are left for the next reconcile."""
     if configs != cache.configs:
         cache.configs = configs
         changes = any(target.keys for target in configs.values())
@@ -67,7 +67,7 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
 
 
 def hold_packages(cache: NodeCache, held: Mapping[str, Reason]) -> bool:
-    """Re-evaluate the nodes with these packages held. The result is as for `update_facts`."""
+    """Re-evaluate the nodes with the packages in `held` blocked. Return False if some nodes are left to evaluate."""
     if _without_times(held) != _without_times(cache.held):
         cache.held = held
         cache.invalidate(cache.selected)
@@ -94,7 +94,7 @@ def _evaluate_stale(cache: NodeCache) -> bool:
 
 
 def look_at_nodes(context: Context, cache: NodeCache, left_out: Collection[str] = ()) -> Nodes:
-    """Extend the cached facts with reboots, gates, health and failed writes, which depend on more than the node."""
+    """Add to the cached facts what depends on more than the node: reboots, the `Gate`, health and failed writes."""
     snapshot, taints, boots = context.snapshot, context.taints, NO_BOOTS
     _void_picks(cache, snapshot)
     selected: Mapping[str, NodeFacts] = cache.selected
@@ -120,7 +120,7 @@ def look_at_nodes(context: Context, cache: NodeCache, left_out: Collection[str] 
 
 
 def _void_picks(cache: NodeCache, snapshot: Snapshot) -> None:
-    """Ignore the picks of a rollout that status has not reached (ROL-13b)."""
+    """Ignore batch memberships whose rollout number is higher than the one in the NodeWright's status (ROL-13b)."""
     last = last_rollout(snapshot.cr.published)
     if cache.highest_rollout <= last:
         return
@@ -133,9 +133,11 @@ def _void_picks(cache: NodeCache, snapshot: Snapshot) -> None:
 def settle_gates(
     cache: NodeCache, selected: Mapping[str, NodeFacts], snapshot: Snapshot, now: float
 ) -> dict[str, Gate]:
-    """Return the closed gates that must be recomputed in every reconcile, and cache the others.
+    """Update each node's `Gate`, which says what must happen before the node's stages may start.
 
-    A node with writes in flight keeps the gate that they were planned with: its drain has not ended meanwhile.
+    Gates that stay valid are cached. The others are returned, unless they are `OPEN`, and are recomputed in every
+    reconcile. A node with writes in flight keeps the gate that those writes were planned with, so that its drain does
+    not appear to have ended.
     """
     gates: dict[str, Gate] = {}
     for name in sorted((cache.unsettled_gates | snapshot.busy.keys()) & selected.keys()):
@@ -159,7 +161,10 @@ def settle_gates(
 def _with_gates(
     context: Context, selected: Mapping[str, NodeFacts], gates: Mapping[str, Gate]
 ) -> Mapping[str, NodeFacts]:
-    """The facts with the effects of the gates. No drain times out in a paused or disabled NodeWright (INT-9)."""
+    """Return the facts updated for each node's `Gate`.
+
+    No drain times out while the NodeWright is paused or disabled (INT-9).
+    """
     if context.mode is not Mode.RUN:
         return selected
     late = {
@@ -171,7 +176,10 @@ def _with_gates(
 
 
 def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot) -> Mapping[str, NodeFacts]:
-    """Mark the nodes in a batch that cannot be written and have no Job or cordon: they hold no others (ROL-20a)."""
+    """Set `set_aside` on the nodes in a batch that cannot be written and have no unfinished Job or cordon.
+
+    The other nodes do not wait for them (ROL-20a).
+    """
     names = unwritable(snapshot) & facts.keys() if snapshot.refused else ()
     late = {
         name: msgspec.structs.replace(item, set_aside=True)
@@ -182,7 +190,7 @@ def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot) -> Mapping[st
 
 
 def _refused_nodes(cache: NodeCache, snapshot: Snapshot) -> frozenset[str]:
-    """The nodes whose last write failed, including that of their metadata ConfigMap (LIF-4, LIF-12)."""
+    """Return the nodes for which the last write to the Node or to its metadata ConfigMap failed (LIF-4, LIF-12)."""
     names = {key.name for key in snapshot.refused if key.kind == "Node"}
     maps = {key.name for key in snapshot.refused if key.kind == "ConfigMap" and key.verb is Verb.WRITE}
     if maps & cache.metadata_names:

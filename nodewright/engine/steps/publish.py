@@ -21,7 +21,7 @@ from nodewright.model.plan import StatusDraft
 
 
 def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> StatusDraft:
-    """The status of this reconcile, built only when it may be written."""
+    """Return a draft of the NodeWright's status. The full status is built lazily, only if it may be written."""
     whole = cache(lambda: whole_status(result))
     return StatusDraft(
         result.cr_status.value,
@@ -48,7 +48,7 @@ def pass_result(
     *,
     leaving: Iterable[StageWarning] = (),
 ) -> PassResult:
-    """Everything that status and events are built from."""
+    """Collect the results of this reconcile, from which the status and the events are built."""
     scope, facts, before, obstacle = context.scope, nodes.facts, decided.before, decided.obstacle
     invalid = bool(scope.obstacles.invalid) and not facts
     overall = cr_status(

@@ -1,4 +1,4 @@
-"""Step 4: plan the writes of each node whose inputs changed, the most urgent first and up to the limit."""
+"""Step 4: plan the writes of each node whose inputs changed, the most urgent first, up to the node limit."""
 
 from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
@@ -31,7 +31,7 @@ class Writes:
     outcomes: NodeOutcomes
     plans: tuple[NodePlan, ...]
     deadlines: Sequence[float]
-    """When to reconcile again. It includes the present if nodes were left for the next reconcile."""
+    """When to reconcile again. It includes the current time if nodes were left for the next reconcile."""
     drains: frozenset[str]
     """The nodes whose pods must be watched."""
 
@@ -45,9 +45,10 @@ def plan_writes(
     others: Iterable[NodePlan] = (),
     skipped: AbstractSet[str] = frozenset(),
 ) -> Writes:
-    """Plan the selected nodes, except for the `skipped` ones, and merge in the plans of `others`.
+    """Plan the selected nodes, except for the `skipped` ones, and merge in the plans in `others`.
 
-    A batch starts as a whole (ROL-10), so nodes that just joined one are planned regardless of the limit.
+    All nodes of a batch start together (ROL-10), so nodes that have just joined a batch are planned even beyond the
+    per-reconcile node limit.
     """
     snapshot, outcomes, decisions = context.snapshot, cache.outcomes, decided.decisions
     revision = context.revision if context.scope.spec.health is not None else ""
@@ -115,7 +116,10 @@ def _plan(context: Context, facts: NodeFacts, decision: Decision, gate: Gate) ->
 def _reusable(
     context: Context, last: tuple[Inputs, NodeOutcome] | None, facts: NodeFacts, inputs: Inputs
 ) -> NodeOutcome | None:
-    """The node's last outcome, if its writes are still in flight, or if it had none and nothing has changed."""
+    """Return the node's last outcome if it can be reused, else None.
+
+    An outcome can be reused while its writes are in flight, or if it had no writes and its inputs are unchanged.
+    """
     if last is None:
         return None
     before, outcome = last
@@ -127,7 +131,11 @@ def _reusable(
 
 
 def _lasts(cache: NodeCache, facts: NodeFacts, outcome: NodeOutcome) -> bool:
-    """Whether an outcome can be cached: it has no writes, and no Job mounts an untracked ConfigMap (JOB-15a)."""
+    """Whether an outcome can be cached (JOB-15a).
+
+    The outcome must have no writes. If the node has an unfinished Job, the node's metadata ConfigMap must also be in
+    the cache, so that its deletion is noticed.
+    """
     is_indexed = cache.records[facts.name].metadata_name in cache.configmaps.names
     return outcome.plan.empty and (not facts.unfinished or is_indexed)
 
@@ -147,7 +155,10 @@ def _urgency(facts: NodeFacts, decision: Decision) -> Urgency:
 
 
 def _is_idle(facts: NodeFacts, decision: Decision) -> bool:
-    """Whether the node was released earlier or waits for its turn, as thousands do after a pause or a restart."""
+    """Whether the node has no work in progress: it has already finished, or is waiting to start.
+
+    After a pause or an operator restart, thousands of such nodes need a plan.
+    """
     if decision.pick is not None or facts.unfinished or facts.own_cordon or facts.ended or facts.rebooted:
         return False
     is_free = facts.pick is None or facts.last_status == Status.COMPLETE

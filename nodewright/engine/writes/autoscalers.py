@@ -1,7 +1,7 @@
-"""The annotations that keep autoscalers from removing a node while it has a pick (WRK-9).
+"""The annotations that keep autoscalers from removing a node while it is in a batch (WRK-9).
 
-All NodeWrights share one record on the node. A patch tests the value that it replaces, so concurrent changes by two
-NodeWrights cannot lose the protection or leave it behind.
+One shared annotation on the node lists the NodeWrights that need this protection. A patch tests the value that it
+replaces, so concurrent changes by two NodeWrights cannot lose the protection or leave it behind.
 """
 
 from collections.abc import Mapping
@@ -22,12 +22,12 @@ class _Record(msgspec.Struct, frozen=True):
 
 
 def protects(cr: str, annotations: Mapping[str, str]) -> bool:
-    """Whether the NodeWright holds the protection of a node with these annotations."""
+    """Whether these annotations show that the NodeWright protects the node from autoscalers."""
     return keys.AUTOSCALER_PROTECTION in annotations and cr in _read(annotations).holders
 
 
 def protection_changes(cr: str, annotations: Mapping[str, str], *, wanted: bool) -> dict[str, str | None]:
-    """Return the changes by which the NodeWright takes or gives up the protection."""
+    """Return the annotation changes that turn the NodeWright's autoscaler protection on or off for a node."""
     if not wanted and keys.AUTOSCALER_PROTECTION not in annotations:
         return {}
     record = _read(annotations)
@@ -44,7 +44,7 @@ def protection_changes(cr: str, annotations: Mapping[str, str], *, wanted: bool)
 
 
 def _read(annotations: Mapping[str, str]) -> _Record:
-    """An unreadable record counts as empty, so that no annotation of another owner is removed."""
+    """Parse the record. An unreadable record counts as empty, so that no annotation of another owner is removed."""
     text = annotations.get(keys.AUTOSCALER_PROTECTION)
     try:
         return _Record() if text is None else msgspec.json.decode(text, type=_Record)

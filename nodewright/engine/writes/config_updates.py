@@ -1,8 +1,8 @@
 """Decides when a changed `configMap` is applied (CHG-1, CHG-2, CHG-5b).
 
-The order is crash-safe. First every entry goes back to `config` and records the changed keys, then the Jobs are
-deleted, and then the ConfigMap changes. `config_targets` runs before the nodes are planned, and `package_configmaps`
-calls `has_landed`.
+The order is crash-safe. First every entry returns to the `config` stage and records the changed keys, then the Jobs are
+deleted, and then the ConfigMap changes. `config_targets` runs before the nodes are planned. `package_configmaps` calls
+`has_landed` to find out whether the ConfigMap may be written.
 """
 
 from collections.abc import Collection, Mapping
@@ -32,7 +32,7 @@ from nodewright.workloads.claims import package_label
 from nodewright.workloads.configmaps import config_digest
 
 CHECK_SECONDS: Final = 30.0
-"""The longest interval between checks of a held change (CHG-1)."""
+"""The longest interval between two checks of whether a pending configuration change may be applied (CHG-1)."""
 _REFUSALS: Final = 4
 """This many consecutive rejections count as persistent."""
 _LANE: Final = frozenset({Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT})
@@ -40,7 +40,10 @@ _LANE: Final = frozenset({Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT})
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A pending configuration change: its keys, whether it may be applied now (`open`), or what it `waits` for."""
+    """A pending change to a package's `configMap`.
+
+    `keys` are the changed keys. `open` is whether the change may be applied now. If it may not, `waits` says why.
+    """
 
     package: str
     keys: tuple[str, ...]
@@ -50,7 +53,7 @@ class Change:
 
     @property
     def named(self) -> str:
-        """The keys for a message. They are unknown if the ConfigMap is gone and has also left the spec."""
+        """The changed keys for a message, or "all keys" if the ConfigMap is gone from both the cluster and the spec."""
         return ", ".join(key for key in self.keys if key) or "all keys"
 
 
@@ -91,7 +94,7 @@ def config_targets(
 
 
 def _inherited_digest(current: ConfigMap | None) -> str:
-    """The digest of a package ConfigMap whose data an earlier release wrote, else the empty string (SAF-11)."""
+    """Return the ConfigMap's digest if an earlier operator release wrote its data, else "" (SAF-11)."""
     if current is None or keys.CONFIG_TRACKED in current.metadata.annotations:
         return ""
     return config_digest(current.data)
@@ -100,8 +103,9 @@ def _inherited_digest(current: ConfigMap | None) -> str:
 def is_taken_over(scope: Scope, name: str, facts: Mapping[str, NodeFacts]) -> bool:
     """Whether a node has an entry from older software that does not record its configuration (CON-10, MIG-4).
 
-    Only a ConfigMap can then reveal a later change. It is therefore created even if the CR is paused or waiting for its
-    turn, and empty if the package has no configuration yet (CHG-1).
+    A later change can then be detected only by comparing the spec with the ConfigMap. The ConfigMap is therefore
+    created even if the NodeWright is paused or waiting for another NodeWright. It is empty if the package has no
+    configuration yet (CHG-1).
     """
     key = f"{name}|{scope.spec.packages[name].version}"
     entries = (item.unsent.get(key) for item in facts.values())
@@ -109,7 +113,7 @@ def is_taken_over(scope: Scope, name: str, facts: Mapping[str, NodeFacts]) -> bo
 
 
 def _is_over(scope: Scope, change: Change, facts: Mapping[str, NodeFacts], refused: Collection[str]) -> bool:
-    """Whether a change that leaves the package without a ConfigMap has been applied to the nodes (CHG-5, CHG-5b)."""
+    """Whether the change removes the package's whole `configMap` and has been applied to the nodes (CHG-5, CHG-5b)."""
     gone = change.lost and not scope.spec.packages[change.package].config_map
     return gone and has_landed(scope, change, facts, (), refused)
 
@@ -126,8 +130,8 @@ def own_configmap(scope: Scope, snapshot: Snapshot, name: str, facts: Mapping[st
 def is_own(scope: Scope, configmap: ConfigMap, name: str, facts: Mapping[str, NodeFacts]) -> bool:
     """Whether a ConfigMap with the package's name belongs to the package (CON-16).
 
-    Backup tools remove owner references. A ConfigMap without any is adopted if its annotations name the package and its
-    data is the spec's or a node's, so that nothing is lost.
+    Backup tools remove owner references. A ConfigMap without an owner is adopted if its annotations name the package,
+    and its data matches either the spec or the configuration that some node ran with. Adopting it then loses no data.
     """
     package, meta = scope.spec.packages[name], configmap.metadata
     claim = package_label(
@@ -152,7 +156,7 @@ def _change(
     mode: Mode,
     needs_fix: bool,
 ) -> Change | None:
-    """Return the pending change, or None if no node has started with other data."""
+    """Return the package's pending configuration change, or None if no node has started with the old data."""
     key = f"{name}|{scope.spec.packages[name].version}"
     inherited = _inherited_digest(current)
     held = {
@@ -179,7 +183,7 @@ def _change(
 
 
 def _needs_fix(scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts]) -> bool:
-    """Whether a failed check, a halt or a pending approval opens the gate (HLT-2)."""
+    """Whether a failed check, a halt or a pending approval lets a change skip the wait for unfinished nodes (HLT-2)."""
     if scope.spec.health is None:
         return False
     record = stored_record(snapshot.cr, snapshot.objects)
@@ -189,7 +193,10 @@ def _needs_fix(scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts])
 
 
 def _had_none(held: Collection[Entry]) -> bool:
-    """Whether the ConfigMap is absent because the package had no configuration. Its first one is a change (CHG-1)."""
+    """Whether the ConfigMap is absent because the package has had no configuration so far.
+
+    Adding the first configuration counts as a change (CHG-1).
+    """
     lane = [entry for entry in held if entry.stage in _LANE and entry.state is not State.UNKNOWN]
     without = [entry for entry in lane if not entry.config]
     return any(entry.run or entry.config_keys for entry in without) and all(
@@ -198,7 +205,10 @@ def _had_none(held: Collection[Entry]) -> bool:
 
 
 def _is_nobodys(held: Collection[Entry], mounted: str) -> bool:
-    """Whether no node has started with the ConfigMap's data, after a manual edit or a second change (CHG-5b)."""
+    """Whether the ConfigMap has data that no node has started with (CHG-5b).
+
+    That happens after a manual edit or a second change.
+    """
     entries = [entry for entry in held if entry.state is not State.UNKNOWN]
     return bool(entries) and all(is_of_other_config(entry, mounted) for entry in entries)
 
@@ -254,17 +264,18 @@ def _waits_for(
 
 
 def _is_half_way(entry: Entry, changed: Collection[str], mounted: str) -> bool:
-    """Whether the node has gone back for a change that is not applied yet. A crash midway must not block the rest.
+    """Whether the entry has returned to `config` for a change that is not yet written to the ConfigMap.
 
-    After an applied change, the mounted data differs from the entry's. The next change, even of the same key, then
-    waits and interrupts nothing. Entries from older software record neither their data nor a generation.
+    Such a change must continue on the other nodes, even after an operator crash. Once it is written, the mounted data
+    differs from the entry's digest. The next change, even of the same key, then waits and interrupts nothing. Entries
+    from older software record neither a digest nor a generation.
     """
     is_former = entry.config == mounted or not (entry.config or entry.generation)
     return has_gone_back(entry, ()) and is_former and bool(set(changed) & set(entry.config_keys))
 
 
 def _is_done(scope: Scope, node: NodeFacts, name: str, key: str) -> bool:
-    """Whether the package is complete on the node and no Job of it is unfinished there."""
+    """Whether the package is complete on the node and has no unfinished Job there."""
     entry = node.unsent.get(key)
     if entry is None or name in scope.uninstalls or name in node.jobs.working:
         return False
@@ -274,9 +285,9 @@ def _is_done(scope: Scope, node: NodeFacts, name: str, key: str) -> bool:
 
 
 def is_shown_complete(cr: CR) -> bool:
-    """Whether the published status is complete for the current spec.
+    """Whether the published status is `complete` for the current spec.
 
-    It is revoked before a change is applied (CHG-1).
+    The status must stop showing `complete` before a configuration change is applied (CHG-1).
     """
     published = cr.published
     return (
@@ -300,11 +311,14 @@ def has_landed(
     busy: Collection[str],
     refused: Collection[str] = (),
 ) -> bool:
-    """Whether every node has gone back for the change, and no stage of the package after `apply` is running (CHG-2).
+    """Whether the nodes are ready for the changed ConfigMap to be written (CHG-2).
 
-    A node in `refused` does not block the others (LIF-4). Its entry has the old digest, so it goes back once it is
-    writable (CHG-5b). This exception needs at least one other node to have gone back; otherwise the cause is not the
-    node, and no entry would record the keys.
+    Every node must have returned to the `config` stage, and no stage of the package after `apply` may be running.
+
+    A node in `refused`, whose writes are rejected, does not block the others (LIF-4). Its entry has the old digest, so
+    it returns to `config` once the node is writable (CHG-5b). This exception applies only if at least one other node
+    has returned to `config`. Otherwise the rejections are not specific to one node, and no entry would record the
+    changed keys.
     """
     if not change.open:
         return False
@@ -340,7 +354,10 @@ def has_landed(
 
 
 def _may_follow(entry: Entry, digest: str, change: Change, node: NodeFacts) -> bool:
-    """Whether the entry's digest will send the node back later, and no running stage mounts the data."""
+    """Whether the node can catch up with the change later.
+
+    It can if the entry's digest shows that the change is missing, and no running stage mounts the ConfigMap.
+    """
     idle = change.package not in node.jobs.working and all(view.job.finished for view in node.jobs.interrupts)
     return idle and is_of_other_config(entry, digest) and not has_gone_back(entry, change.keys)
 

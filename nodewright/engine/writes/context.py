@@ -1,4 +1,4 @@
-"""What the plans of all nodes in one reconcile share."""
+"""The inputs that are common to the plans of all nodes in one reconcile."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -40,7 +40,7 @@ class Context:
         taints: RuntimeRequired | None = None,
         old_configs: Collection[str] = (),
     ) -> "Context":
-        """The context, with the effects of the pause and disable annotations."""
+        """Build the context, taking the NodeWright's pause and disable annotations into account."""
         cr, mode = snapshot.cr, mode_of(snapshot.cr)
         revision = revision_of(scope.spec, {name: _applied_config(scope, snapshot, name) for name in old_configs})
         hold = pause.reason_of(cr)

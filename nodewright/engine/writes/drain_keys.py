@@ -15,13 +15,13 @@ _PODS_NAMED: Final = 50
 
 
 def drain_annotations(context: Context, facts: NodeFacts, gate: Gate, decision: Decision) -> dict[str, str | None]:
-    """Return the changes of `drainStart_<cr>`, `drainBlocked_<cr>` and `drainEvicted_<cr>`.
+    """Return the changes to the annotations `drainStart_<cr>`, `drainBlocked_<cr>` and `drainEvicted_<cr>`.
 
-    The drain's clock runs only while evictions are attempted. It is removed when the node is drained, held by protected
-    pods or complete, and while it is paused, disabled, ignored, tainted or held by a predecessor. It stays after a
-    timeout and on a node with unreadable state.
+    The drain timeout runs only while evictions are attempted. The start time is therefore removed when the node is
+    drained, complete, ignored or tainted, when it waits for protected pods or another NodeWright, and when the
+    NodeWright is paused or disabled. The start time stays after a timeout and on a node with unreadable state.
 
-    The blocking pods are listed as long as `DrainBlocked` names the node, even while the CR is paused (INT-8).
+    The blocking pods are listed as long as `DrainBlocked` names the node, even while the NodeWright is paused (INT-8).
     """
     if facts.malformed is not None:
         return {}

@@ -1,7 +1,8 @@
-"""Finds node metadata ConfigMaps that have a CR's label but another owner (CHG-13, CON-16). They are never written.
+"""Finds node metadata ConfigMaps that have a NodeWright's label but another owner (CHG-13, CON-16).
 
-Those of an earlier CR with that name are deleted by UID, because the garbage collector would remove them with any new
-data. Others are left alone and reported. `cache/nodes` holds the affected nodes, and `leftovers` deletes.
+The operator never updates such a ConfigMap. If it belonged to an earlier NodeWright with the same name, it is deleted
+by UID, because the garbage collector would remove it even after an update. Any other is left alone and reported.
+`cache/nodes` blocks the affected nodes, and `leftovers` plans the deletions.
 """
 
 from collections.abc import Collection, Mapping
@@ -16,14 +17,18 @@ from nodewright.model.snapshot import CR, Snapshot
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Foreign:
-    """The foreign `objects` among `every` ConfigMap. `held` has, by ConfigMap name, the reasons that block its node."""
+    """The node metadata ConfigMaps that have a NodeWright's label but another owner.
+
+    `every` has all ConfigMaps with the label, and `objects` those with another owner. `held` maps the name of each of
+    `objects` to the reasons that block the packages on its node.
+    """
 
     every: tuple[ConfigMap, ...] = ()
     objects: tuple[ConfigMap, ...] = ()
     held: Mapping[str, Mapping[str, Reason]] = field(default_factory=dict)
 
     def seen(self, scope: Scope, snapshot: Snapshot) -> "Foreign":
-        """Return the current state. `held` keeps its identity while no foreign ConfigMap has changed."""
+        """Return a `Foreign` for this snapshot. `held` stays the same object while `objects` is unchanged."""
         every = snapshot.objects.metadata_of(scope.name)
         if every is self.every:
             return self
@@ -44,7 +49,10 @@ NOTHING_FOREIGN = Foreign()
 
 
 def is_left(configmap: ConfigMap, cr: CR) -> bool:
-    """Whether it belonged to an earlier CR with this name. That CR is certainly gone, since names are unique."""
+    """Whether the ConfigMap belonged to an earlier NodeWright with this name.
+
+    That NodeWright is certainly gone, since names are unique.
+    """
     owner = next((o for o in configmap.metadata.owner_references if o.controller), None)
     return (
         owner is not None and owner.kind == keys.NODEWRIGHT_KIND and owner.name == cr.name and owner.uid != cr.meta.uid
@@ -52,7 +60,7 @@ def is_left(configmap: ConfigMap, cr: CR) -> bool:
 
 
 def left_reason(name: str) -> Reason:
-    """Return the reason for waiting on a ConfigMap that an earlier CR left behind."""
+    """Return the reason for waiting on a ConfigMap that an earlier NodeWright with the same name left behind."""
     text = f"waiting for the deletion of ConfigMap {name}, left by an earlier NodeWright with the same name"
     return Reason(Code.CONFIG_LEAVING, text, "the ConfigMap is deleted")
 

@@ -1,4 +1,4 @@
-"""Builds a node's health annotation, its health events, and the reason that it reports (HLT-2 to HLT-5)."""
+"""Builds a node's health annotation, its health events, and its health-related reason for waiting (HLT-2 to HLT-5)."""
 
 from msgspec.structs import replace
 
@@ -16,7 +16,7 @@ from nodewright.model.times import LAST_TIME, rfc3339
 
 
 def health_annotation(context: Context, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
-    """Return the change of `health_<cr>`, if it needs one."""
+    """Return the change to the node's `health_<cr>` annotation, or {} if the annotation is up to date."""
     key, health = context.scope.keys.health, context.scope.spec.health
     stored = facts.node.metadata.annotations.get(key)
     state = facts.health
@@ -34,7 +34,10 @@ def _changes(context: Context, facts: NodeFacts, decision: Decision) -> bool:
 
 
 def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
-    """Enter `changing` and record the baseline. An existing one is kept, since a failure may have cost resources."""
+    """Enter the `changing` phase and record the node's allocatable resources as the baseline.
+
+    An existing baseline is kept, because a failed change may have reduced those resources.
+    """
     before = facts.health or NodeHealth("", Phase.CHANGING)
     allocatable = facts.node.status.allocatable
     now = {check.allocatable: allocatable.get(check.allocatable, "0") for check in health.checks if check.allocatable}
@@ -43,14 +46,17 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
 
 
 def without_claim(facts: NodeFacts, decision: Decision) -> Decision:
-    """End the claim when the soak begins, even if the node has another owner's cordon (HLT-5)."""
+    """Stop counting the node against MaintenancePolicy budgets when its soak begins (HLT-5).
+
+    This applies even if a user or another NodeWright keeps the node cordoned.
+    """
     pick, state = decision.pick or facts.pick, facts.health
     soaks = facts.awaits_health and state is not None and state.phase is Phase.SOAKING
     return replace(decision, pick=replace(pick, claim=None)) if soaks and pick and pick.claim else decision
 
 
 def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
-    """Return why a node whose packages are complete is not complete itself."""
+    """Return why a node that has completed its packages has not passed its health checks, or None."""
     state, health, name = facts.health, context.scope.spec.health, context.cr.name
     if state is None or health is None or not facts.awaits_health:
         return None
@@ -83,7 +89,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
 
 
 def health_events(context: Context, facts: NodeFacts) -> tuple[Event, ...]:
-    """Return the Warning for a failure that this patch stores."""
+    """Return Warning events if this reconcile is about to store a failed health check on the node."""
     state = facts.health
     if state is None or state.phase is not Phase.FAILED or state == health_of(context.cr.name, facts.node):
         return ()

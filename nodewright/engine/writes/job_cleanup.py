@@ -1,6 +1,7 @@
-"""Plans the writes to a node's existing Jobs: marks, suspensions, nudges, deletions and verdicts.
+"""Plans the writes to a node's existing Jobs.
 
-See JOB-3, JOB-8, JOB-9b, JOB-10, JOB-16 and INT-13b.
+A Job can be marked as recorded, suspended or resumed, annotated, failed or deleted. See JOB-3, JOB-8, JOB-9b, JOB-10,
+JOB-16 and INT-13b.
 """
 
 import msgspec
@@ -26,7 +27,7 @@ from nodewright.model.times import rfc3339
 
 
 def marks(settings: PlanSettings, jobs: NodeJobs) -> tuple[JobMark, ...]:
-    """Return marks for the finished Jobs that have none. Their results are recorded first (JOB-3)."""
+    """Return the writes that mark finished Jobs as recorded and set their TTL. Node state is written first (JOB-3)."""
     return tuple(
         JobMark(v.job, settings.ttl_succeeded if v.evidence.verdict is Verdict.COMPLETE else settings.ttl_failed)
         for v in jobs.own
@@ -70,7 +71,10 @@ def job_deletes(
 
 
 def _comes_first(context: Context, facts: NodeFacts, decision: Decision, gate: Gate) -> str | None:
-    """Return why a stage that has not begun must yield the node. It starts again in its turn (INT-11a, LIF-12)."""
+    """Return why the Jobs that have run no step must be deleted to free the node, or None.
+
+    Their stages start again later (INT-11a, LIF-12).
+    """
     if facts.ignored or context.suspend:
         return None
     if context.mode is Mode.DISABLED:
@@ -93,8 +97,9 @@ def _has_not_begun(view: JobView, facts: NodeFacts, now: float) -> bool:
 def after_reboot(scope: Scope, plan: NodePlan, facts: NodeFacts) -> NodePlan:
     """Amend the plan of a rebooted node: delete all its Jobs after node state is reset (RTR-5).
 
-    After the CR's own reboot, Jobs follow their entries instead. The interrupt's Job stays until the status has the new
-    boot ID, because it shows other CRs who caused the reboot (RTR-6).
+    If this NodeWright caused the reboot, only the Jobs that no longer match their entries are deleted. The interrupt's
+    Job stays until the status has the new boot ID, because that Job shows other NodeWrights what caused the reboot
+    (RTR-6).
     """
     events = plan.events
     if plan.patch is not None and scope.keys.state in plan.patch.annotations:
@@ -111,14 +116,17 @@ def after_reboot(scope: Scope, plan: NodePlan, facts: NodeFacts) -> NodePlan:
 
 
 def _hands_over(view: JobView, facts: NodeFacts) -> str | None:
-    """A completed interrupt's Job is deleted when another interrupt needs its name. A failed one is kept (JOB-8)."""
+    """Return a reason to delete a completed interrupt Job if the next interrupt needs the same Job name (JOB-8)."""
     if facts.group is None or view.name != facts.group.job_name or view.terminating or not view.claim.marked:
         return None
     return "another interrupt needs its name" if view.evidence.verdict is Verdict.COMPLETE else None
 
 
 def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:
-    """Fail interrupts that used up their restarts (INT-13b), and save the logs of those at the deadline (JOB-13)."""
+    """Return the writes that fail interrupt Jobs at their restart limit (INT-13b).
+
+    Also return the writes that save the logs of interrupt Jobs that have reached their deadline (JOB-13).
+    """
     found: list[JobVerdict | JobLogs] = []
     for view in facts.jobs.interrupts:
         annotations = view.job.metadata.annotations
@@ -140,9 +148,10 @@ def _is_failing(view: JobView) -> bool:
 
 
 def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[float]) -> tuple[JobNudge, ...]:
-    """Return the times to write on Jobs that are not `leaving`, and add later ones to `wakes`.
+    """Return the timestamp annotations to write on Jobs now, and add the times of future ones to `wakes`.
 
-    These are reboots whose deadline has passed (SAF-5), and Jobs that the Job controller may have forgotten (JOB-9b).
+    Two kinds of Job get one: a reboot whose deadline has passed (SAF-5), and a Job that the Job controller may have
+    forgotten (JOB-9b). `leaving` has the UIDs of Jobs that are about to be deleted, which are skipped.
     """
     found = []
     for view in facts.jobs.interrupts:
@@ -166,9 +175,10 @@ def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[fl
 
 
 def suspends(context: Context, facts: NodeFacts, gate: Gate, leaving: set[str]) -> tuple[JobSuspend, ...]:
-    """Return the unfinished Jobs to suspend or resume, except `leaving` (JOB-16).
+    """Return the unfinished Jobs to suspend or resume (JOB-16).
 
-    None resumes during an interrupt (INT-11).
+    No Job is resumed during an interrupt (INT-11). `leaving` has the UIDs of Jobs that are about to be deleted, which
+    are skipped.
     """
     wanted = context.suspend
     if not wanted and (context.mode is Mode.DISABLED or gate.resuming is not None):

@@ -1,4 +1,7 @@
-"""Cleans up nodes that leave a CR, by deselection (ROL-1) or its deletion (CHG-11). Only this CR's keys change."""
+"""Cleans up a node when the NodeWright no longer selects it (ROL-1) or is deleted (CHG-11).
+
+Only that NodeWright's own data on the node changes.
+"""
 
 from nodewright.api import keys
 from nodewright.engine.disruption.cordon import release
@@ -11,7 +14,7 @@ from nodewright.model.objects import Job, Node
 
 
 def carries(own: NodeKeys, node: Node) -> bool:
-    """Whether the node has a key of the CR that must be removed when the node leaves."""
+    """Whether the node has an annotation, label or condition of the NodeWright that `leave` would remove."""
     annotations = node.metadata.annotations
     return (
         own.status in annotations
@@ -30,9 +33,10 @@ def carries(own: NodeKeys, node: Node) -> bool:
 
 
 def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_state: bool = False) -> NodePlan | None:
-    """Plan the cleanup: first the unfinished Jobs, then the keys, the conditions and the CR's cordon.
+    """Plan the cleanup of a node, or return None if nothing is left to clean up.
 
-    `forget_state` also removes node state that has no entries (CHG-11). Returns None if nothing is left to do.
+    Unfinished Jobs are deleted first. Then the NodeWright's annotations, label, conditions and cordon are removed.
+    `forget_state` also removes node state that has no entries (CHG-11).
     """
     unfinished = [job for job in jobs if not job.finished]
     if unfinished:

@@ -1,6 +1,6 @@
-"""Builds a node's `NodePlan` from its facts, its decision and its gate.
+"""Builds a node's `NodePlan` from its `NodeFacts`, its `Decision` and its `Gate`.
 
-All changes to the node, including the pick, the cordon and the Status, go into one patch (CON-11).
+All changes to the node, including its batch membership, cordon and status, go into one patch (CON-11).
 """
 
 from collections import Counter
@@ -47,7 +47,7 @@ from nodewright.workloads import configmaps
 
 
 def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate = OPEN) -> NodeOutcome:
-    """The node's part of the plan."""
+    """Plan the writes for one node, and compute its status and its reason for waiting."""
     settings = context.scope.settings
     decision = without_ended_claim(context.scope, context.mode, facts, decision)
     decision = without_claim(facts, decision)
@@ -103,7 +103,10 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
 
 
 def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gate = OPEN) -> NodeOutcome:
-    """Return the outcome of a node whose writes are deferred. It shows its future status and keeps its pod watch."""
+    """Return the outcome of a node whose writes are left for a later reconcile.
+
+    The outcome shows the status that the node is about to get. If the node is draining, its pods are still watched.
+    """
     status = node_status(facts, decision, context.mode)
     if status is Status.COMPLETE:
         status = landed(context.scope, facts)
@@ -122,7 +125,10 @@ def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gat
 
 
 def _late(facts: NodeFacts, gate: Gate, status: Status) -> Reason | None:
-    """Return the reason of a node whose drain timed out. It holds no slot, so nothing else reports that (INT-9)."""
+    """Return the reason for a node whose drain timed out (INT-9).
+
+    The node no longer counts as in progress, so no other reason would report the timeout.
+    """
     if gate.drain is None or gate.drain.phase is not Phase.TIMED_OUT or status is not Status.ERRORING:
         return None
     failed = any(package.progress is Progress.FAILED for package in facts.packages)
@@ -137,7 +143,10 @@ def _events(cr: str, facts: NodeFacts, *, readable: bool) -> tuple[Event, ...]:
 
 
 def lost_metadata(context: Context, facts: NodeFacts) -> bool:
-    """Whether a Job is unfinished and its metadata ConfigMap is gone, which would block its pods forever (JOB-15a)."""
+    """Whether the node has an unfinished Job but no metadata ConfigMap.
+
+    Without that ConfigMap, the Job's pods can never start (JOB-15a).
+    """
     if not facts.unfinished:
         return False
     name = keys.node_metadata_configmap_name(cr=context.cr.name, node=facts.node.name)
@@ -145,9 +154,10 @@ def lost_metadata(context: Context, facts: NodeFacts) -> bool:
 
 
 def with_marks(context: Context, plan: NodePlan) -> NodePlan:
-    """Update the plan's metadata ConfigMap for node-wide annotations that its patch changes (CON-16, RTR-2).
+    """Add the annotations that the plan's patch changes to the node's metadata ConfigMap (CON-16, RTR-2).
 
-    The pods start after the patch, so they must see annotations such as `autoTaint_…`.
+    This is needed only for annotations that belong to no single NodeWright, such as `autoTaint_…`. The pods start after
+    the patch, so they must see the new values.
     """
     patch = plan.patch
     if patch is None or not plan.creates or all(key.startswith(keys.PER_CR_PREFIXES) for key in patch.annotations):

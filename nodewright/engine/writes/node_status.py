@@ -21,9 +21,10 @@ from nodewright.model.write_key import configmap_key, job_key, node_key
 
 
 def landed(scope: Scope, facts: NodeFacts) -> Status:
-    """Return the stored Status of a node whose completion is not stored yet.
+    """Return the status to report for a node that is complete, until the completion is stored on the Node.
 
-    A node must not show as complete while a restarted operator would have to determine that again (B10).
+    That is the status from the Node's annotation. Reporting `complete` any earlier is unsafe, because a restarted
+    operator would not find the completion on the Node (B10).
     """
     written = facts.node.metadata.annotations.get(scope.keys.status, "")
     return Status(written) if written in _STATUSES else Status.IN_PROGRESS
@@ -33,7 +34,7 @@ _STATUSES = frozenset(status.value for status in Status)
 
 
 def node_status(facts: NodeFacts, decision: Decision, mode: Mode) -> Status:
-    """Return a node's Status (ROL-20). Blocked takes precedence over waiting for its turn (ROL-4)."""
+    """Return a node's status (ROL-20). A node that is both blocked and waiting to start shows as blocked (ROL-4)."""
     if facts.complete:
         return Status.COMPLETE
     if mode is not Mode.RUN:
@@ -55,7 +56,10 @@ def node_status(facts: NodeFacts, decision: Decision, mode: Mode) -> Status:
 
 
 def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reason | None:
-    """Return why the node is waiting, if neither ordering nor batches hold it. That includes a stuck running stage."""
+    """Return why the node is waiting, for causes other than its batch or another NodeWright.
+
+    A running stage that is stuck is one such cause.
+    """
     if status is Status.COMPLETE:
         return None
     if facts.rebooted and facts.jobs.own:
@@ -102,7 +106,7 @@ def _leaving(facts: NodeFacts) -> Reason | None:
 
 
 def ordered(context: Context, status: Status) -> Reason | None:
-    """Return the reason for a pause or disable, which takes precedence over all others (ROL-18a)."""
+    """Return the reason if the NodeWright is paused or disabled. It takes precedence over all others (ROL-18a)."""
     return context.hold if status in (Status.PAUSED, Status.DISABLED) else None
 
 
@@ -151,12 +155,12 @@ def stands_still(context: Context, facts: NodeFacts, gate: Gate) -> bool:
 
 
 def _lacks_name(package: PackageFacts) -> bool:
-    """Whether a foreign Job has the name that the package's stage needs (JOB-9)."""
+    """Whether another owner's Job has the name that the package's stage needs (JOB-9)."""
     return package.reason is not None and package.reason.code is Code.JOB_NAME_TAKEN
 
 
 def shut(scope: Scope, facts: NodeFacts) -> Reason | None:
-    """What blocks the node itself, whatever its packages wait for (ROL-2 to ROL-4)."""
+    """Return what blocks the whole node: malformed state, the ignore label or a taint (ROL-2 to ROL-4)."""
     if facts.malformed is not None:
         return Reason(
             Code.MALFORMED,

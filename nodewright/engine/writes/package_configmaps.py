@@ -1,4 +1,7 @@
-"""Plans the writes and deletions of package ConfigMaps, and holds packages that lack one (CON-16, CHG-5, CHG-5a)."""
+"""Plans the writes and deletions of package ConfigMaps (CON-16, CHG-5, CHG-5a).
+
+A package whose ConfigMap is not ready is kept from starting.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
@@ -64,11 +67,11 @@ def package_configmaps(
 ) -> ConfigMaps:
     """Plan the package ConfigMaps by comparing the spec with the cluster.
 
-    - `changes`: the pending changes of configurations that nodes have started with.
+    - `changes`: the pending changes to configurations that nodes have started with.
     - `busy_labels` returns the package labels that a Job or an uninstall still needs. It is expensive and is called
       only before a deletion.
-    - `may_start` is whether a node of the CR may start. No ConfigMap is created before that, because another CR whose
-      turn it is may need the name (CON-16a).
+    - `may_start` returns whether any node of the NodeWright may start. No ConfigMap is created until then, because a
+      NodeWright that runs earlier may need the same ConfigMap name (CON-16a).
     - `configured`: see `config_targets`.
     """
     writes: list[ConfigMapWrite] = []
@@ -115,14 +118,17 @@ def package_configmaps(
 
 
 def _being_updated(change: Change, package: Package) -> Reason:
-    """Return the hold for a change. `apply` continues (CHG-2), unless there is no ConfigMap to mount (LIF-12)."""
+    """Return the reason why a package waits while its configuration is updated.
+
+    The `apply` stage may continue (CHG-2), unless there is no ConfigMap to mount (LIF-12).
+    """
     text = f"the configuration of package {change.package} is being updated ({change.named})"
     holds = "" if change.lost and package.config_map else Stage.CONFIG.value
     return Reason(Code.CONFIG_HELD, text, "every node with the package has returned to its config stage", stage=holds)
 
 
 def _unwanted(cr: CR, snapshot: Snapshot, wanted: Collection[str], busy_labels: Names) -> tuple[ConfigMapDelete, ...]:
-    """Return deletions for the CR's ConfigMaps that are not in `wanted` and are no longer in use."""
+    """Return deletions for the NodeWright's ConfigMaps that are not in `wanted` and are no longer in use."""
     unwanted = [
         current
         for current in snapshot.objects.configmaps_of(cr.name)
@@ -182,7 +188,10 @@ def _somebody_elses(configmap: str, package: str) -> Reason:
 
 
 def _is_of_other_version(current: ConfigMap, cr: CR, package: str) -> bool:
-    """Whether it is the CR's own, for a version that differs only in case and so has the same name (CON-16)."""
+    """Whether this NodeWright wrote the ConfigMap for another version of the package (CON-16).
+
+    Versions that differ only in letter case get the same ConfigMap name.
+    """
     written = current.metadata.annotations.get(keys.ANNOTATION_PACKAGE_NAME)
     return owner_uid(current.metadata) == cr.meta.uid and written == package
 

@@ -20,10 +20,10 @@ STAGE_REASONS: Mapping[Stage, str] = {
 
 
 def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...]:
-    """Return an event on the node and one on the CR for each ended stage (JOB-17, SAF-18).
+    """Return an event on the Node and one on the NodeWright for each stage that has ended (JOB-17, SAF-18).
 
-    On the CR, successes with one reason form a series. The node's event names the CR, so that the events of two CRs
-    with the same package are not merged.
+    On the NodeWright, success events with the same reason are merged into an event series. The Node's event names the
+    NodeWright, so that the events of two NodeWrights with the same package are not merged.
     """
     events: list[Event] = []
     for end in ended:
@@ -45,7 +45,10 @@ def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...
 
 
 def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
-    """Return Warnings for each interrupt at its restart limit, until its Job is annotated (INT-13b)."""
+    """Return Warning events for each interrupt that has reached its restart limit (INT-13b).
+
+    They stop once the Job is annotated as failed.
+    """
     events: list[Event] = []
     for view in views:
         if not view.evidence.exceeded or keys.RESTART_LIMIT_EXCEEDED in view.job.metadata.annotations:
@@ -57,7 +60,7 @@ def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
 
 
 def reboot_events(cr: str, node: str) -> tuple[Event, ...]:
-    """Return the events for a reapply after a reboot (RTR-5): one on the node, and one series on the CR."""
+    """Return the events, on the Node and on the NodeWright, for reapplying packages after a reboot (RTR-5)."""
     reason, action = Code.REBOOT.value, "Reconcile"
     again = f"{node} rebooted: all packages run again"
     return (

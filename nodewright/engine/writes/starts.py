@@ -1,4 +1,4 @@
-"""Plans the stages that start on a node, once their gate is open: their entries and Jobs (LIF-12)."""
+"""Plans the entries and Jobs of the stages that start on a node, and any cordon or drain that they need (LIF-12)."""
 
 import hashlib
 from collections.abc import Iterable, Mapping
@@ -46,7 +46,8 @@ class Starts:
 def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Gate, wakes: list[float]) -> Starts:
     """Plan the stages that start now.
 
-    One whose Job was rejected still gets its entry, which its pick needs (ROL-13).
+    A stage gets its entry even if its Job was rejected, because a node without entries loses its batch membership
+    (ROL-13).
     """
     starts = Starts(watches_pods=waits_for_pods(context, gate))
     if decision.role is not Role.ACTIVE or context.mode is not Mode.RUN:
@@ -80,9 +81,9 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
 def owed_after_reset(facts: NodeFacts, decision: Decision) -> dict[str, Entry]:
     """Return placeholder entries for a node in a batch whose entries were removed.
 
-    Without them, its pick would become void once the old Jobs are gone, and a stopped compartment would not let it
-    resume (ROL-10a, ROL-13). It may first have to wait for a slot or for the end of a pause. None are written while a
-    Job still runs, because the entry would adopt that Job.
+    Without entries, the node would lose its batch membership once the old Jobs are gone, and a stopped compartment
+    would not let it resume (ROL-10a, ROL-13). The node may still have to wait for the budget or for the end of a pause.
+    No placeholder is written while a Job is running, because the new entry would adopt that Job.
     """
     place = decision.pick or facts.pick
     if place is None or place.over or facts.entries:
@@ -103,9 +104,10 @@ def waits_for_pods(context: Context, gate: Gate) -> bool:
 
 
 def _has_just_been_interrupted(facts: NodeFacts, package: PackageFacts) -> bool:
-    """Whether the interrupt ended in this reconcile.
+    """Whether the package's interrupt ended in this reconcile.
 
-    All its entries are stored as complete before any continues (INT-12).
+    The entries of all packages that shared the interrupt must be stored as complete before any of them continues
+    (INT-12).
     """
     if package.entry is None or not package.entry.at(Stage.INTERRUPT, State.COMPLETE):
         return False
@@ -118,7 +120,7 @@ def _may_pass(gate: Gate, facts: NodeFacts) -> bool:
 
 
 def _prepare(facts: NodeFacts, behind: list[PackageFacts], gate: Gate, starts: Starts, wakes: list[float]) -> None:
-    """Plan what must precede the stages in `behind`: the reason for the wait, and this reconcile's evictions."""
+    """Plan the drain that the packages in `behind` are waiting for: this reconcile's evictions, and the reason."""
     if not facts.involved and not starts.takes_cordon:
         # Under a foreign cordon, a placeholder entry keeps the pick valid (ROL-13).
         notes = [only_due(each.entry) for each in behind if each.entry is not None]
@@ -196,8 +198,9 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
 def _mounted_data(context: Context, name: str, package: Package, version: str) -> Mapping[str, str]:
     """Return the data that the package's pods mount after this reconcile.
 
-    It differs from the spec while a change is held (CHG-1), even the first configuration, and for the uninstall of
-    another version, which may have no ConfigMap (CHG-7). A deletion recreates a missing ConfigMap (CHG-11).
+    The data differs from the spec while a change is pending, even if the change adds the first configuration (CHG-1).
+    It also differs for the uninstall of another version, which may have no ConfigMap (CHG-7). While the NodeWright is
+    being deleted, a missing ConfigMap is recreated from the spec (CHG-11).
     """
     is_in_spec = version == package.version
     if is_in_spec and name not in context.old_configs:
@@ -213,7 +216,10 @@ def _mounted_data(context: Context, name: str, package: Package, version: str) -
 def _start_interrupt(
     context: Context, node: Node, package: PackageFacts, group: Group, order: int, starts: Starts
 ) -> JobCreate:
-    """Mark the winner in progress and the others skipped, all with the run of the one Job (INT-12, LIF-12a)."""
+    """Build the Job of a shared interrupt, and give its run token to all packages that share it (INT-12, LIF-12a).
+
+    The package that owns the Job becomes `in_progress`, and the others become `skipped`.
+    """
     scope, settings = context.scope, context.scope.settings
     if package.entry is None:
         raise ValueError(f"package {package.name} is due for an interrupt without an entry")
@@ -253,18 +259,20 @@ def _start_interrupt(
 
 
 def _of_this_cr(scope: Scope, entry: Entry) -> Entry:
-    """Cap the generation of an entry from an earlier CR with this name at the current one.
+    """Lower the entry's generation to the NodeWright's current generation if it is higher.
 
-    Otherwise this CR would later reach that generation and find its files and finished interrupts on the host (CHG-13,
+    A higher generation comes from an earlier NodeWright with the same name. The current NodeWright would eventually
+    reach that generation, and then find the old files and the records of finished interrupts on the host (CHG-13,
     CON-20).
     """
     return msgspec.structs.replace(entry, generation=min(entry.generation, scope.generation))
 
 
 def _latest(group: Group, members: Iterable[Entry]) -> Entry:
-    """Return the group's most recently started entry, so that an earlier reboot does not count for it (AGT-5).
+    """Return the group's most recently started entry.
 
-    On a tie, prefer an entry that joins an interrupt in progress, then the winner.
+    The interrupt runs under that entry's generation, so that the agent does not skip it because of an earlier reboot
+    (AGT-5). On a tie, prefer an entry that joins an interrupt in progress, then the package that owns the Job.
     """
     return max(
         members,

@@ -1,4 +1,7 @@
-"""Finished Jobs to delete before their TTL (JOB-18), so that the pod garbage collector leaves other pods alone."""
+"""Chooses finished Jobs to delete before their TTL expires (JOB-18).
+
+Too many finished pods would make the pod garbage collector delete the finished pods of other workloads.
+"""
 
 from collections.abc import Iterable
 
@@ -6,7 +9,10 @@ from nodewright.model.objects import Job
 
 
 def surplus(jobs: Iterable[Job], retain: int) -> list[Job]:
-    """The oldest succeeded and recorded Jobs beyond `retain` finished ones. Failed Jobs count, but are kept."""
+    """Return the Jobs to delete so that at most `retain` finished Jobs remain, oldest first.
+
+    Only succeeded Jobs whose result is recorded are returned. Failed Jobs count towards `retain`, but are kept.
+    """
     finished = [job for job in jobs if job.finished]
     excess = len(finished) - retain
     if excess <= 0:

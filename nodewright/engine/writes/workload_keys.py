@@ -1,4 +1,4 @@
-"""The annotations that `spec.workloads` puts on a node: the start of its deferral, and autoscaler protection."""
+"""The node annotations for `spec.workloads`: since when the node has been deferred, and autoscaler protection."""
 
 from collections.abc import Mapping
 
@@ -16,7 +16,7 @@ from nodewright.model.times import rfc3339
 def workload_annotations(
     context: Context, facts: NodeFacts, decision: Decision, patched: Mapping[str, str | None]
 ) -> dict[str, str | None]:
-    """Return what to add to a patch that already has the changes in `patched`."""
+    """Return the `spec.workloads` annotations to add to a node patch. `patched` has the patch's other annotations."""
     scope, shown = context.scope, facts.node.metadata.annotations
     is_protected = False
     if scope.spec.workloads.protect_from_autoscalers:
@@ -26,7 +26,10 @@ def workload_annotations(
 
 
 def _hold_start(context: Context, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
-    """Keep the deferral's start time until disruptive work begins, so that new pods do not reset it (WRK-4, WRK-5)."""
+    """Record when the node was first deferred for its workloads (WRK-4, WRK-5).
+
+    The time is kept until disruptive work begins, so that new pods do not reset it.
+    """
     scope, reason, key = context.scope, decision.reason, context.scope.keys.hold_start
     if reason is not None and reason.code is Code.NODES_BUSY and reason.since is not None:
         return {} if hold_start(scope.keys, facts.node, context.now) else {key: rfc3339(reason.since)}
