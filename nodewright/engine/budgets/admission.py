@@ -1,7 +1,8 @@
 """Fills the batches of one NodeWright with the nodes that its MaintenancePolicies admit (BUD-1, BUD-4 to BUD-10).
 
-Free capacity goes first to the remaining nodes of a partly claimed domain, then to nodes that resume, then to new
-nodes. Within each of these steps, earlier NodeWrights (by priority, then name) are served first.
+A policy's free capacity is given out in three steps. First come the remaining nodes of a domain that has partly
+started, then nodes that resume their work, then nodes that have not started. Within each step, the NodeWrights are
+served in order of priority, then name.
 """
 
 import heapq
@@ -29,15 +30,25 @@ from nodewright.model.pick import Claim
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.snapshot import Snapshot
 
-_UNHEARD: Final = Reason(Code.EVALUATION, "waiting for the other NodeWrights to be evaluated", NEXT_PASS)
-_UNSETTLED: Final = Reason(Code.EVALUATION, "waiting for the operator to read or update an earlier node", NEXT_PASS)
+_UNHEARD: Final = Reason(
+    Code.EVALUATION, "waiting for the operator to check which nodes the other NodeWrights need", NEXT_PASS
+)
+_UNSETTLED: Final = Reason(
+    Code.EVALUATION, "waiting for the operator to read or update a node that is ahead in the rollout order", NEXT_PASS
+)
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
-"""Prefixes of the reason codes that hold a whole `together` domain when one node has them (HOK-3, WRK-2, WRK-6)."""
+"""If one node waits with a reason code that starts like this, its whole `together` domain waits too.
+
+See HOK-3, WRK-2 and WRK-6.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Budgets:
-    """The inputs of admission in one reconcile. `shared` are the nodes whose claim the NodeWright may use (BUD-10)."""
+    """What `Admission` needs in one reconcile to decide which nodes the MaintenancePolicies allow to start.
+
+    `shared` names the nodes that already have a `Claim` which this NodeWright may use too (BUD-10).
+    """
 
     scope: Scope
     snapshot: Snapshot
@@ -49,7 +60,10 @@ class Budgets:
 
 
 class Admission:
-    """One attempt to form the batches. `turns` has the nodes that constraints hold, plus those that admission stops."""
+    """One attempt to fill the batches within the limits of the MaintenancePolicies.
+
+    `turns` maps each node that must wait to the reason, which comes from a constraint or from a policy's limit.
+    """
 
     def __init__(self, budgets: Budgets, common: Round, turns: Mapping[str, Reason]) -> None:
         self._budgets, self._common = budgets, common
@@ -73,7 +87,7 @@ class Admission:
         self.turns = {**self._stopped, **turns} if self._stopped else turns
 
     def admit(self, node: NodeFacts) -> Reason | None:
-        """Admit a node that resumes, or return why it has to wait (ROL-10a)."""
+        """Let a node resume its work if its MaintenancePolicies allow it, or return why it must wait (ROL-10a)."""
         site = self._site(node)
         if not site or (node.pick is not None and node.pick.claim is not None):
             return None
@@ -104,7 +118,11 @@ class Admission:
         self._explain(ordered, oversized, apart, batches, held)
 
     def settle(self, decided: Decided) -> Decided:
-        """Return the decisions with the new claims in their picks, and with the NodeWright's demand and shortages."""
+        """Return `decided` with the results of admission added.
+
+        Each admitted node gets a `Claim` in its `Pick`. The result also lists the capacity that the NodeWright still
+        needs, and the limits that its nodes wait for.
+        """
         decisions, changed = decided.decisions, {}
         for name, claim in self._claims.items():
             if (pick := decisions[name].pick or self._facts[name].pick) is not None and not pick.over:
@@ -124,7 +142,10 @@ class Admission:
     # --- before the batches -------------------------------------------------------------------------------------------
 
     def _reserve_rest(self, in_flight: set[str]) -> Iterator[tuple[str, Claim | None]]:
-        """Yield the remaining nodes of partly claimed domains, each with a new claim, or None without room (BUD-7)."""
+        """Reserve capacity for the remaining nodes of each `together` domain that has partly started (BUD-7).
+
+        Yield each node's name with its new `Claim`, or with None if a policy has no capacity for the node.
+        """
         self._serve_rivals(Precedence.REST_OF_DOMAIN)
         if self._common.hold is not None:
             return
@@ -139,7 +160,10 @@ class Admission:
                 yield name, new_claim(self._ledger, name, claim.time, claim.group) if fits else None
 
     def _review(self) -> None:
-        """Admit the nodes in progress that lack a claim: the policy is new, or their work has become disruptive."""
+        """Check the nodes that are in progress without a `Claim` against their MaintenancePolicies.
+
+        A node lacks a claim if the policy was created after the node started, or if its work became disruptive since.
+        """
         cr, scope = self._snapshot.cr, self._budgets.scope
         for node in sorted(self._unclaimed_in_progress(), key=PREFERENCE):
             if counts_as_claimed(scope, self._ledger, node):
@@ -157,7 +181,7 @@ class Admission:
                 yield from (node for node in unclaimed if self._site(node) and not self._is_unread(node))
 
     def _serve_rivals(self, precedence: Precedence) -> None:
-        """Reserve room for the other NodeWrights' demands that rank ahead of this NodeWright at this precedence."""
+        """Reserve capacity for the requests of other NodeWrights that are served before ours of this `precedence`."""
         own = (precedence, sort_key(self._snapshot.cr))
         while self._rivals and self._rivals[0][0] < own:
             (_, (_, cr)), want = self._rivals.pop(0)
@@ -166,7 +190,10 @@ class Admission:
     # --- picking ------------------------------------------------------------------------------------------------------
 
     def _sort(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
-        """Queue the candidates, and return those that need an individual decision. Nodes with failed writes go last."""
+        """Put the candidates into the `Queue`, except special cases, which are returned to be decided one by one.
+
+        In the result, nodes whose last write failed come last.
+        """
         budgets, facts = self._budgets, self._facts
         refused = frozenset().union(*(batch.refused for batch in batches.values()))
         late = {name for name in refused & facts.keys() if not budgets.queue.whole_domains(self._site(facts[name]))}
@@ -185,7 +212,11 @@ class Admission:
         return sorted(apart, key=lambda each: (each[0].name in late, each[0].preference))
 
     def _ordered(self) -> list[Waiting]:
-        """Return the waiting groups in order: open domains, started domains, then the rest, each by name (BUD-5)."""
+        """Return the waiting groups in the order in which they may start (BUD-5).
+
+        Domains that are being disrupted now come first, then domains that this rollout has started, then all others.
+        Ties go by domain name.
+        """
         return sorted(self._budgets.queue.groups, key=self._ranks().__getitem__)
 
     def _ranks(self) -> dict[Waiting, int]:
@@ -225,7 +256,7 @@ class Admission:
         return is_late, self._rank[each], each.names, first.preference
 
     def _pick_domain(self, each: Waiting, batches: Mapping[str, Batch], held: Mapping[Place, Reason]) -> bool:
-        """Select all nodes of the group or none (BUD-6). Return False if later groups must wait for this one."""
+        """Select all nodes of a `together` domain, or none (BUD-6). Return False if no further group may start yet."""
         reason = _first(held, each.domains)
         if reason is not None and reason is not _UNSETTLED:
             return True
@@ -266,7 +297,10 @@ class Admission:
                 self._claims[node.name] = claim
 
     def _without_need_of_room(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
-        """Return the queued nodes that are already unavailable. They need no room, so they skip the queue (BUD-4)."""
+        """Return the queued nodes that are already unavailable.
+
+        Starting them makes no additional node unavailable, so they may skip the queue (BUD-4).
+        """
         down = set[str]().union(*(each.unavailable for each in self._ledger.accounts.values()))
         found = []
         for batch in batches.values():
@@ -277,7 +311,7 @@ class Admission:
         return sorted(found, key=lambda each: each[0].preference)
 
     def _held_domains(self) -> dict[Place, Reason]:
-        """Return the `together` domains that cannot start because one of their nodes is held, with its reason."""
+        """Return the `together` domains that cannot start because one node must wait, each with that node's reason."""
         if not any(each.topology and each.topology.together for each in self._ledger.accounts.values()):
             return {}
         holds = {
@@ -304,7 +338,7 @@ class Admission:
         batches: Mapping[str, Batch],
         held: Mapping[Place, Reason],
     ) -> None:
-        """Record in each batch why its remaining candidates wait, and collect the demand for room."""
+        """Record in each batch why its remaining candidates wait, and collect the capacity that they need."""
         wanted: dict[str, list[Group]] = {name: [] for name in batches}
         asking = {name for name, batch in batches.items() if batch.waits_only_for_its_nodes}
         for each in ordered:
@@ -332,7 +366,7 @@ class Admission:
                 self._wants.append(want)
 
     def _want(self, batch: Batch, groups: Sequence[Group]) -> Want | None:
-        """Return the room that the batch needs, either now or after its claimed nodes finish."""
+        """Return the policy capacity that the batch needs, either now or after its running nodes finish."""
         if batch.places is None:
             return Want(Precedence.STARTS, tuple(groups), sys.maxsize)
         is_rolling = batch.shut is None and not batch.was_empty and batch.slots < batch.places
@@ -348,23 +382,29 @@ class Admission:
     # --- helpers ------------------------------------------------------------------------------------------------------
 
     def _site(self, node: NodeFacts) -> Site:
-        """Return the policies and domains that must admit the node. A new node needs no admission (WIN-5)."""
+        """Return each policy that must allow the node to start, with the node's domain in that policy.
+
+        The result is empty for a new node, which has never served workloads (WIN-5).
+        """
         if node.may_be_new and (node.name in self._common.new or (node.is_member and node.pick and node.pick.new)):
             return ()
         return self._budgets.queue.site_of(self._budgets.scope, self._ledger, node)
 
     def _first_available(self, group: Group) -> str:
-        """Return the group's first available node, or else its first node. Its denial is reported for the group."""
+        """Return the node whose reason to wait is shown for the whole group.
+
+        This is the group's first available node, or its first node if all are unavailable.
+        """
         down = self._room.unavailable[group.needs[0].policy] if group.needs else ()
         return next((name for name in group.nodes if name not in down), group.nodes[0])
 
     def _is_unread(self, node: NodeFacts) -> bool:
-        """Whether the node may be new, and its pods, which decide that, have not been listed yet."""
+        """Whether the operator must still list the node's pods to find out if the node is new."""
         is_unsure = node.may_be_new and not self._budgets.scope.deleting
         return is_unsure and self._snapshot.objects.workload_pods(node.name) is None
 
     def _is_too_early(self, group: Group) -> bool:
-        """Whether the group competes for room while the demand of some NodeWright is unknown (BUD-8)."""
+        """Whether the group must wait until every other NodeWright has reported the capacity it needs (BUD-8)."""
         accounts = (self._ledger.accounts[need.policy] for need in group.needs)
         return self._is_early and any(each.topology is not None or each.limit is not None for each in accounts)
 
@@ -381,7 +421,7 @@ class Admission:
 
 
 def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]], Want]]:
-    """Return the demands of the other NodeWrights, in the order in which they are served."""
+    """Return the other NodeWrights' requests for policy capacity, in the order in which they are served."""
     others = (cr for cr in snapshot.crs if cr.name != snapshot.cr.name and not is_held(cr))
     wants = [
         ((want.precedence, sort_key(cr)), want) for cr in others for want in snapshot.rivals.demands.get(cr.name, ())
@@ -390,7 +430,7 @@ def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]]
 
 
 def _rejected(each: Waiting, batches: Mapping[str, Batch]) -> Reason | None:
-    """Return why a batch cannot take its share of a `together` domain, or None if all batches can."""
+    """Return why some batch cannot accept its nodes of a `together` domain, or None if every batch can."""
     return next(filter(None, (batches[name].rejects(part, whole=True) for name, part in each.parts.items())), None)
 
 

@@ -1,4 +1,7 @@
-"""Decides which nodes need a claim, which already have or share one, and when a claim ends (BUD-2, BUD-7, BUD-10)."""
+"""Decides which nodes need a `Claim`, which already have one, and when a claim ends (BUD-2, BUD-7, BUD-10).
+
+A claim records on a node that its MaintenancePolicies have allowed disruptive work there.
+"""
 
 from collections.abc import Container, Iterator
 
@@ -18,12 +21,15 @@ from nodewright.model.snapshot import Snapshot
 
 
 def needs_claim(scope: Scope, node: NodeFacts) -> bool:
-    """Whether the node's work needs a cordon (BUD-1). That includes a `post-interrupt` whose cordon is gone."""
+    """Whether the node's remaining work needs a cordon, and therefore a `Claim` (BUD-1).
+
+    This includes a node that was uncordoned before its `post-interrupt` stage finished.
+    """
     return node.cordon_begun or is_disruptive(scope, node)
 
 
 def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
-    """Return the claim for a node that is admitted now."""
+    """Return the `Claim` for a node that its MaintenancePolicies have just allowed to start."""
     entry = ledger.entries[name]
     topologies = (ledger.accounts[place.policy].topology for place in entry.site)
     keys = sorted({each.key for each in topologies if each is not None} & entry.labels.keys())
@@ -31,7 +37,10 @@ def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
 
 
 def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
-    """Whether an unclaimed node counts as claimed: it is already disrupted, or its pick predates its policies."""
+    """Whether a node without a `Claim` may continue without a check of the policies' limits.
+
+    It may if it is already disrupted, or if it was selected for a batch before all its policies were created.
+    """
     if node.own_cordon or has_begun_disruption(scope, node):
         return True
     created = (ledger.accounts[place.policy].policy.created for place in ledger.entries[node.name].site)
@@ -39,14 +48,20 @@ def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
 
 
 def claimed_from_here_on(ledger: Ledger, snapshot: Snapshot) -> frozenset[str]:
-    """Return the nodes that this NodeWright or a later one has claimed. They must not wait for room again."""
+    """Return the nodes that have a `Claim` from this NodeWright, or from one that runs after it.
+
+    These nodes already count as unavailable, so they must not wait for a policy's capacity a second time.
+    """
     own = sort_key(snapshot.cr)
     later = {cr.name for cr in snapshot.crs if sort_key(cr) >= own}
     return frozenset(name for name in ledger.claimed if not later.isdisjoint(ledger.entries[name].claimants))
 
 
 def rest_of_domains(ledger: Ledger, cr: str, in_flight: Container[str]) -> Iterator[tuple[str, Claim]]:
-    """Yield the remaining nodes of partly claimed `together` domains, each with the claim of the nodes before it."""
+    """Yield the nodes that still need a `Claim` in `together` domains where only some nodes have received one.
+
+    Each node's name comes with the claim of a node in the same domain that has already started.
+    """
     for account in ledger.accounts.values():
         if account.topology is None or not account.topology.together:
             continue
@@ -66,7 +81,10 @@ def rest_of_domains(ledger: Ledger, cr: str, in_flight: Container[str]) -> Itera
 
 
 def without_ended_claim(scope: Scope, mode: Mode, node: NodeFacts, decision: Decision) -> Decision:
-    """Return the decision without its claim if this patch releases the cordon, or if no cordon is needed any more."""
+    """Return the decision with the node's `Claim` removed, if the claim has ended.
+
+    A claim ends when this reconcile releases the node's cordon, or when the node no longer needs a cordon.
+    """
     pick = decision.pick or node.pick
     if pick is None or pick.claim is None or not node.involved or decision.gives_back:
         return decision

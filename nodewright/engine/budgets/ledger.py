@@ -1,4 +1,4 @@
-"""Tracks the unavailable nodes and open domains of each MaintenancePolicy (BUD-2, BUD-3, BUD-5).
+"""Tracks, for each MaintenancePolicy, the unavailable nodes and the domains being disrupted (BUD-2, BUD-3, BUD-5).
 
 The ledger is derived only from Node objects. `refresh` reads only the Nodes that changed.
 """
@@ -25,16 +25,19 @@ from nodewright.model.pick import Pick
 from nodewright.model.snapshot import PlanSettings
 
 _OWN_DOMAIN: Final = "node/"
-"""A node without the topology label is its own domain, named with this prefix. Label values cannot contain a slash."""
+"""A node without the topology label forms a domain by itself, named with this prefix and the node's name.
+
+That name cannot collide with a real domain, because label values cannot contain a slash.
+"""
 
 
 class Entry(msgspec.Struct, frozen=True, eq=False):
-    """One node in the ledger."""
+    """What the `Ledger` knows about one node: its policies, its domains, and which NodeWrights disrupt it."""
 
     node: Node
     site: Site = ()
     labels: Mapping[str, str] = {}
-    """The labels that determine its domains. Values recorded in its claim override the current ones."""
+    """The labels that determine the node's domains. Values saved in its `Claim` override its current labels."""
     picks: Mapping[str, Pick] = {}
     claimants: tuple[str, ...] = ()
     is_new: bool = False
@@ -46,13 +49,13 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_in_progress(self) -> bool:
-        """Whether a NodeWright with a claim is in progress on the node, so the node should become available again."""
+        """Whether a NodeWright that disrupts the node is still working on it, so the node should come back."""
         shown = self.node.metadata.annotations
         return any(shown.get(keys.status_key(cr)) == Status.IN_PROGRESS for cr in self.claimants)
 
     @property
     def last_activity(self) -> float:
-        """The time of the last recorded activity: the node's pick, its claim, or a change of its conditions."""
+        """When the node was last selected for a batch, got a `Claim`, or had a NodeWright condition change."""
         picks = [self.picks[cr] for cr in self.claimants if cr in self.picks]
         times: list[str | None] = [each.time for each in picks]
         times += [each.claim.time for each in picks if each.claim]
@@ -63,7 +66,7 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
 
 class Account:
-    """The nodes and domains of one policy. New nodes are not counted."""
+    """The nodes and domains of one MaintenancePolicy. Nodes that have never served workloads are not counted."""
 
     def __init__(self, policy: Maintenance) -> None:
         self.policy = policy
@@ -72,9 +75,9 @@ class Account:
         self.unavailable: set[str] = set()
         self.domains: dict[str, set[str]] = {}
         self.open: dict[str, set[str]] = {}
-        """The open domains, each with the nodes that keep it open."""
+        """The domains that are being disrupted, each with its nodes that have a `Claim` and are not ignored."""
         self.begun = Counter[tuple[str, int, str]]()
-        """The number of picks, by NodeWright, rollout and domain."""
+        """How many nodes were selected for a batch, by NodeWright, rollout and domain."""
 
     @property
     def limit(self) -> int | None:
@@ -94,7 +97,7 @@ class Account:
         return "" if self.topology is None else labels.get(self.topology.key, _OWN_DOMAIN + name)
 
     def book(self, entry: Entry, domain: str, step: int) -> None:
-        """Add a node (`step` 1) or remove it (-1)."""
+        """Add a node to the counts if `step` is 1, or remove it if `step` is -1."""
         node = entry.node
         self.total += step
         if entry.claimants or node.spec.unschedulable or not is_ready(node):
@@ -112,7 +115,7 @@ class Account:
 
 
 class Ledger:
-    """The accounts of all policies. A claim of a NodeWright that no longer exists does not count."""
+    """One `Account` for each MaintenancePolicy. A `Claim` is ignored if its NodeWright no longer exists."""
 
     def __init__(self, settings: PlanSettings) -> None:
         self._settings = settings
@@ -126,7 +129,7 @@ class Ledger:
     def refresh(
         self, policies: tuple[Maintenance, ...], crs: Iterable[str], nodes: Collection[Node], journal: Journal | None
     ) -> None:
-        """Bring the accounts up to date. Without a journal, every node is compared."""
+        """Update the accounts from the nodes that `journal` lists as changed, or from all nodes if it is None."""
         inputs = (policies, frozenset(crs))
         if inputs != self._inputs:
             self._inputs, self._position = inputs, None

@@ -1,4 +1,4 @@
-"""Sorts the nodes that one NodeWright could start into groups for admission (BUD-5, BUD-6).
+"""Groups and orders the nodes of one NodeWright that wait for their MaintenancePolicies (BUD-5, BUD-6).
 
 The groups are kept between reconciles, and only those whose nodes changed are built again.
 """
@@ -19,7 +19,10 @@ from nodewright.model.demand import Group, Need, Place, Site
 
 
 class Lane(NamedTuple):
-    """Nodes of one compartment with the same site. The site is empty for those that need no admission."""
+    """Identifies the nodes that share a compartment, their MaintenancePolicies and their domains.
+
+    `site` is empty for nodes that may start without the permission of any policy.
+    """
 
     compartment: str
     site: Site
@@ -30,11 +33,11 @@ class Waiting(msgspec.Struct, frozen=True, eq=False):
 
     group: Group
     parts: Mapping[str, tuple[NodeFacts, ...]]
-    """Its nodes by compartment, sorted by preference."""
+    """The group's nodes by compartment, in the order in which they should start."""
     domains: tuple[Place, ...]
-    """Its places under policies that have a topology."""
+    """The group's domains, each with its policy. Policies without a topology are left out."""
     names: tuple[str, ...]
-    """The names of those domains."""
+    """The domain names from `domains`."""
 
 
 class Queue:
@@ -54,13 +57,16 @@ class Queue:
         self._joined: list[tuple[Lane, ...]] = []
 
     def follow(self, ledger: Ledger) -> None:
-        """Drop everything if the policies changed, or if many nodes were deleted."""
+        """Empty the queue and its caches if the policies changed, or if many nodes were deleted."""
         if ledger.accounts is not self._accounts or len(self._sites) > 2 * len(ledger.entries):
             self._accounts = ledger.accounts
             self._clear()
 
     def site_of(self, scope: Scope, ledger: Ledger, node: NodeFacts) -> Site:
-        """Return the policies and domains that must admit the node; none if no disruptive work is left (BUD-1)."""
+        """Return each policy that must allow the node to start, with the node's domain in that policy.
+
+        The result is empty if the node has no disruptive work left (BUD-1).
+        """
         kept = self._sites.get(node.name)
         if kept is None or kept[0] is not node:
             site = ledger.entries[node.name].site
@@ -68,7 +74,7 @@ class Queue:
         return kept[1]
 
     def whole_domains(self, site: Site) -> list[Place]:
-        """Return the site's places whose policy sets `topology.together`."""
+        """Return the (policy, domain) pairs of `site` whose policy sets `topology.together`."""
         return [place for place in site if (topology := self._accounts[place.policy].topology) and topology.together]
 
     def update(self, scope: Scope, ledger: Ledger, nodes: dict[str, AbstractSet[NodeFacts]]) -> None:
@@ -98,7 +104,7 @@ class Queue:
         self.groups = sorted(self._built.values(), key=lambda each: each.names)
 
     def _join(self, lanes: Iterable[Lane]) -> list[tuple[Lane, ...]]:
-        """Join the lanes that share a `together` domain, directly or through other lanes."""
+        """Group the `Lane`s that must start together: they share a `together` domain, directly or indirectly."""
         sets: list[list[Lane]] = []
         set_of: dict[Place, list[Lane]] = {}
         for lane in lanes:

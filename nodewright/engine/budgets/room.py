@@ -10,19 +10,23 @@ from nodewright.model.reason import Code
 
 
 class Denial(NamedTuple):
-    """A policy that does not admit a group, and the code of the limit that it would exceed."""
+    """Which policy keeps a group of nodes from starting, and the reason code of the limit that was reached."""
 
     code: Code
     policy: str
 
 
 def single(name: str, site: Site) -> Group:
-    """Return a group with only this node."""
+    """Return a `Group` that contains only the named node."""
     return Group((name,), tuple(Need(policy, frozenset([name]), frozenset([domain])) for policy, domain in site))
 
 
 class Room:
-    """The ledger, plus the claims that are not stored yet and the room reserved for other NodeWrights."""
+    """The capacity that each MaintenancePolicy has left during one reconcile.
+
+    It starts from the `Ledger`. It also counts the nodes whose `Claim` is not stored yet, and the capacity that is
+    reserved for other NodeWrights.
+    """
 
     def __init__(self, ledger: Ledger, pending: Iterable[str]) -> None:
         self._ledger = ledger
@@ -31,13 +35,13 @@ class Room:
         self.open = {name: set(account.open) for name, account in ledger.accounts.items()}
         self.taken: set[str] = set()
         self.kept = Counter[str]()
-        """By policy, the room reserved for the first waiting group."""
+        """By policy, the number of nodes reserved for the first waiting `together` domain."""
         self.ahead: defaultdict[str, set[str]] = defaultdict(set)
-        """By policy, the other NodeWrights that use or reserve some of its room."""
+        """By policy, the other NodeWrights that use or reserve some of its capacity."""
         self.take(name for name in pending if name in ledger.entries)
 
     def take(self, names: Iterable[str]) -> None:
-        """Count these nodes as claimed."""
+        """Count these nodes as unavailable, and their domains as being disrupted."""
         for name in names:
             self.taken.add(name)
             for policy, domain in self._ledger.entries[name].site:
@@ -46,7 +50,10 @@ class Room:
                     self.open[policy].add(domain)
 
     def denial(self, group: Group, *, one: str | None = None) -> Denial | None:
-        """Return why the group cannot be admitted now, or None. With `one`, only that node of the group needs room."""
+        """Return why the group cannot start now, or None if it can.
+
+        If `one` names a node, only that node is counted against `maxUnavailable`.
+        """
         exhausted = None
         for policy, nodes, domains in group.needs:
             account, limit = self._ledger.accounts[policy], self._limits[policy]
@@ -63,7 +70,7 @@ class Room:
         return exhausted
 
     def never_fits(self, group: Group) -> str | None:
-        """Return the policy whose limits the group exceeds on its own, or None (BUD-6)."""
+        """Return a policy whose limits the group would exceed even if no other node were down, or None (BUD-6)."""
         for policy, nodes, domains in group.needs:
             limit, topology = self._limits[policy], self._ledger.accounts[policy].topology
             if limit and len(nodes) > limit and not nodes <= self.unavailable[policy]:
@@ -73,7 +80,10 @@ class Room:
         return None
 
     def keep_for(self, group: Group) -> None:
-        """Reserve room for the first denied domain, if it will fit once the nodes in progress finish."""
+        """Reserve capacity for a `together` domain that has to wait, so that smaller groups cannot starve it.
+
+        Only the first such domain gets a reservation, and only if it will fit once the nodes in progress finish.
+        """
         if any(self.kept[need.policy] for need in group.needs):
             return
         denial = self.denial(group)
@@ -83,7 +93,7 @@ class Room:
             self.kept.update({need.policy: len(need.nodes - self.unavailable[need.policy]) for need in group.needs})
 
     def serve(self, cr: str, want: Want) -> None:
-        """Reserve room for the nodes that another NodeWright would admit now."""
+        """Reserve capacity for the nodes that another NodeWright, `cr`, would start now."""
         entries, left = self._ledger.entries, want.most
         if any(name in self.taken or (name in entries and cr in entries[name].claimants) for name in want.after):
             return

@@ -1,4 +1,7 @@
-"""Describes a policy's denial: a stable reason for nodes, and details for conditions (BUD-6, BUD-12, BUD-13)."""
+"""Builds the messages for nodes that a MaintenancePolicy keeps from starting (BUD-6, BUD-12, BUD-13).
+
+Each node gets a reason whose text rarely changes. The NodeWright's conditions get the details.
+"""
 
 from collections.abc import Collection, Iterable
 from typing import Final
@@ -13,25 +16,28 @@ _NAMES_SHOWN: Final = 10
 
 
 def reason_for(denial: Denial, account: Account) -> Reason:
-    """Return why a node waits. The text names no other node, because a change to it replans every waiting node."""
+    """Return why a node waits for a MaintenancePolicy.
+
+    The text does not list the unavailable nodes. If it did, each change to that list would replan every waiting node.
+    """
     policy, command = f"MaintenancePolicy {denial.policy}", f"kubectl describe maintenancepolicy {denial.policy}"
     if account.policy.spec is None:
         errors = "; ".join(map(str, account.policy.faults[:3]))
         text, release = f"{policy} is invalid and admits no node ({errors})", "you fix or delete the policy"
     elif denial.code is Code.DOMAIN_BUSY and account.topology is not None:
         text = f"{policy} has reached its limit of open domains (maxDomains {account.topology.max_domains})"
-        release = f"the claimed nodes of an open domain complete, or are labelled {keys.IGNORE_LABEL}=true"
+        release = f"the started nodes of an open domain complete, or are labelled {keys.IGNORE_LABEL}=true"
     elif denial.code is Code.DOMAIN_TOO_LARGE:
         text = f"{policy} starts all nodes of a domain together, and this node's domain is too large"
         release = "you raise the limit that the domain exceeds, or turn off topology.together"
     else:
         text = f"{policy} allows no more unavailable nodes"
-        release = "an unavailable node is Ready, schedulable and unclaimed again, or you raise maxUnavailable"
+        release = "an unavailable node is Ready, schedulable and no longer being changed, or you raise maxUnavailable"
     return Reason(denial.code, text, release, command=command)
 
 
 def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection[str]) -> Shortage:
-    """Describe which nodes use up the policy's limit. `claiming` are the nodes whose claim is not stored yet."""
+    """Describe which nodes use up the policy's limit. `claiming` names the nodes whose `Claim` is not stored yet."""
     account = ledger.accounts[denial.policy]
     text = reason_for(denial, account).text
     if account.policy.spec is None:
@@ -54,10 +60,9 @@ def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection
 
 
 def too_large(policy: str, domains: Iterable[str], limit: str) -> Shortage:
-    """Describe the domains that can never start together, and the limit that they exceed."""
-    text = (
-        f"MaintenancePolicy {policy} skips domain {listed(shown_domains(domains))}: starting together exceeds {limit}"
-    )
+    """Describe the domains that are too large to start all their nodes together, and the limit that they exceed."""
+    names = listed(shown_domains(domains))
+    text = f"MaintenancePolicy {policy} skips domain {names}: starting all its nodes together exceeds {limit}"
     return Shortage(Code.DOMAIN_TOO_LARGE, f"{text}; raise that limit, or turn off topology.together", None, True)
 
 

@@ -1,4 +1,4 @@
-"""Collects the denials of one reconcile, so that each has one reason and one entry in the conditions."""
+"""Collects the policy limits that keep nodes waiting in one reconcile, so that each limit is reported once."""
 
 from collections.abc import Collection, Iterable, Mapping
 
@@ -12,7 +12,7 @@ from nodewright.model.reason import Code, Reason
 
 
 class Waits:
-    """The denials that at least one node reports as its reason."""
+    """The policy limits that at least one node is waiting for, each stored as a `Denial`."""
 
     def __init__(self, ledger: Ledger, room: Room) -> None:
         self._ledger, self._room = ledger, room
@@ -20,13 +20,13 @@ class Waits:
         self._oversized: dict[tuple[str, str], set[str]] = {}
 
     def reason(self, denial: Denial) -> Reason:
-        """Record the denial, and return the reason that its nodes report."""
+        """Record that a node waits because of this `Denial`, and return the reason to show for the node."""
         if denial not in self._reasons:
             self._reasons[denial] = reason_for(denial, self._ledger.accounts[denial.policy])
         return self._reasons[denial]
 
     def oversized(self, groups: Iterable[Waiting], batches: Mapping[str, Batch]) -> dict[Waiting, Reason]:
-        """Return the `together` domains that are too large ever to start (BUD-6)."""
+        """Return the `together` domains that can never start because they exceed a limit (BUD-6)."""
         found = {}
         for each in groups:
             if each.group.together and (limit := self._exceeded(each, batches)) is not None:
@@ -38,7 +38,7 @@ class Waits:
         return found
 
     def shortages(self, claiming: Collection[str]) -> tuple[Shortage, ...]:
-        """Return the details of each denial. `claiming` are the nodes whose claim is not stored yet."""
+        """Describe each limit that nodes wait for. `claiming` names the nodes whose `Claim` is not stored yet."""
         denials = (each for each in sorted(self._reasons) if each.code is not Code.DOMAIN_TOO_LARGE)
         return (
             *(shortage_of(each, self._ledger, self._room, claiming) for each in denials),

@@ -1,4 +1,7 @@
-"""Step 2: decide which nodes may start. Each constraint is a function from a `Situation` to a `Hold`, in its own file.
+"""Step 2 of a reconcile: decide which nodes may start.
+
+Each constraint is a function in its own file. It takes a `Situation`, and returns a `Hold` that names the nodes that
+must wait.
 
 Constraints run in every reconcile and keep no state. `docs/design/engine.md` explains how to add one.
 """
@@ -36,11 +39,11 @@ CONSTRAINTS: Final[list[Constraint]] = [
     busy_nodes.await_pods,
     hooks.hold,
 ]
-"""The constraints in order. If several hold the same node, the node reports the first one's reason."""
+"""The constraints in the order in which they run. A node that several of them block shows the first one's reason."""
 
 
 def apply_constraints(situation: Situation) -> Holds:
-    """Run every constraint, and combine their holds."""
+    """Run every constraint, and return their combined result: which nodes must wait, and why."""
     for constraint in CONSTRAINTS:
         if (hold := constraint(situation)) is not None:
             situation = replace(situation, holds=situation.holds.plus(hold, situation.facts))

@@ -1,6 +1,7 @@
 """Builds the conditions that report nodes waiting for a MaintenancePolicy's budget (BUD-6, BUD-12).
 
-`engine/budgets` admits the nodes while the batches are formed, because domains determine their order.
+The budgets themselves are enforced in `engine/budgets`, while the batches are formed. They cannot be an ordinary
+constraint, because a policy's domains also determine the order of the nodes.
 """
 
 from collections.abc import Sequence
@@ -17,7 +18,10 @@ STALLS_AFTER: Final = 3600.0
 
 
 def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: float) -> Holds:
-    """Add a `Waiting` condition for each shortage code, and `Stalled` for shortages that need user action."""
+    """Add conditions for the policy limits that nodes wait for.
+
+    Each reason code gets a `Waiting` condition. A limit that needs the user's action also gets `Stalled`.
+    """
     if not shortages:
         return holds
     conditions, deadlines = list(holds.conditions), list(holds.deadlines)
@@ -37,7 +41,7 @@ def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: flo
 
 
 def _waits_since(cr: CR, now: float) -> float:
-    """Return when the NodeWright began to wait for a budget. Earlier downtime does not count towards `Stalled`."""
+    """Return when the NodeWright began to wait for a budget. Only the time since then counts towards `Stalled`."""
     published = cr.published.get("conditions")
     for each in published if isinstance(published, Sequence) else ():
         if isinstance(each, dict) and (each.get("type"), each.get("status")) == ("Waiting", "True"):

@@ -1,7 +1,7 @@
 """With `busyNodes: Defer`, nodes with protected pods let other nodes go first (WRK-4 to WRK-8).
 
-`hold` defers the nodes that are known to be busy. `await_pods` runs later, once the next candidates are known, and
-holds them until their pods are listed.
+A node is *busy* while it runs protected pods. `hold` defers the nodes that are known to be busy. `await_pods` runs
+after most other constraints, and makes the next candidates wait until their pods are listed.
 """
 
 import heapq
@@ -24,7 +24,10 @@ MOST_WATCHED: Final = 50
 """The maximum number of deferred nodes whose pods are watched. The pods of the others are only listed."""
 _SHOWN: Final = 10
 _READ_AHEAD: Final = 4
-"""List the pods of one extra candidate per this many deferred nodes, so a busy fleet is not searched node by node."""
+"""For every this many deferred nodes, list the pods of one extra candidate in advance.
+
+Otherwise a cluster with many busy nodes would be searched one node at a time.
+"""
 _LISTING: Final = Reason(Code.EVALUATION, "waiting for the pod lists of the next nodes", "the pods are listed")
 
 
@@ -36,12 +39,12 @@ class _Found:
     followed: list[str] = field(default_factory=list)
     """The waiting nodes that are or were deferred."""
     starts: list[float] = field(default_factory=list)
-    """The start of every hold, including those that `cordonAfter` has turned into a cordon."""
+    """When each busy node was first deferred, including the nodes whose `cordonAfter` has expired."""
     is_incomplete: bool = False
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Defer busy nodes. A node that became busy just before its cordon is removed from its batch."""
+    """Defer the nodes that run protected pods. A node leaves its batch if it got such a pod just before its cordon."""
     spec = situation.scope.spec
     if not defers(spec) or situation.holds.stopped:
         return None
@@ -83,7 +86,7 @@ def await_pods(situation: Situation) -> Hold | None:
 
 
 def _suspects(situation: Situation) -> Iterator[NodeFacts]:
-    """Yield the nodes that may be busy. Nothing is known about the pods of the others."""
+    """Yield the nodes that may run protected pods: their pods have been listed, or they were deferred before."""
     snapshot, key = situation.snapshot, situation.scope.keys.hold_start
     labelled = snapshot.protected_pods() or {}
     for name, node in situation.facts.items():
@@ -153,7 +156,7 @@ def _reason(node: str, pods: Sequence[str], since: float, until: float) -> Reaso
     return Reason(
         Code.NODES_BUSY,
         f"node {node} has been deferred since {rfc3339(since)} because it runs protected pods{named}",
-        f"the pods finish; at {rfc3339(until)} (workloads.cordonAfter) the node is cordoned and keeps waiting for them",
+        f"the pods finish (at {rfc3339(until)}, workloads.cordonAfter cordons the node, but the pods keep running)",
         since,
         command=f"kubectl get pods --all-namespaces --field-selector spec.nodeName={node}",
     )

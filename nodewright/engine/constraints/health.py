@@ -1,4 +1,7 @@
-"""Holds nodes while the rollout is halted or needs an approval. New nodes are exempt (HLT-6, HLT-7, HLT-9)."""
+"""Keeps nodes from starting while the rollout is halted or needs an approval (HLT-6, HLT-7, HLT-9).
+
+New nodes, which have never served workloads, are exempt.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -23,7 +26,7 @@ _DOING: Final = {
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes that have not begun, and report the checks that have no result."""
+    """During a halt or before an approval, keep further nodes from starting. Also report the health checks."""
     review = situation.health
     if review is None:
         return None
@@ -86,9 +89,9 @@ def _recording(situation: Situation) -> Reason:
     name = keys.health_configmap_name(situation.scope.name)
     answer = situation.snapshot.refused.get(configmap_key(name))
     if answer is None:
-        return Reason(Code.EVALUATION, "a failed node is being recorded", NEXT_PASS)
+        return Reason(Code.EVALUATION, "the operator is recording a node's failure", NEXT_PASS)
     text = f"ConfigMap {name}, which records failed nodes, was rejected: {shorten(answer.text)}"
-    return Reason(Code.CONFIG_REFUSED, text, "the API server accepts the ConfigMap; the operator keeps retrying")
+    return Reason(Code.CONFIG_REFUSED, text, "the API server accepts a retry of the ConfigMap")
 
 
 def _approval(situation: Situation, review: Review) -> Reason:
@@ -102,7 +105,7 @@ def _approval(situation: Situation, review: Review) -> Reason:
 
 
 def _under_check(situation: Situation) -> Iterator[HoldCondition]:
-    """Yield one `Waiting` condition each for the nodes that are verifying, soaking, or without a check result."""
+    """Yield up to three `Waiting` conditions: for nodes being verified, soaking, and lacking a check result."""
     groups = defaultdict[Code, list[str]](list)
     for name, node in situation.facts.items():
         if node.awaits_health and node.health is not None and node.health.is_checked:

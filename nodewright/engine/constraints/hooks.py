@@ -1,4 +1,4 @@
-"""Holds a node until its `BeforeBatch` and `BeforeNode` hooks allow it to join a batch (HOK-3, HOK-5, HOK-7).
+"""Keeps a node out of a batch until the `BeforeBatch` and `BeforeNode` hooks allow it (HOK-3, HOK-5, HOK-7).
 
 `hold` is the last constraint, so hooks are called only for nodes that would otherwise start now.
 """
@@ -33,13 +33,16 @@ class _Refusal(NamedTuple):
 
 
 def hold_refused(situation: Situation) -> Hold | None:
-    """Hold the nodes that a hook did not allow, so that later constraints, such as pulls, prepare other nodes."""
+    """Block the nodes whose `BeforeNode` hook has denied them or failed.
+
+    This runs early, so that the constraints after it, such as image pulls, prepare other nodes instead.
+    """
     asking = _begin(situation)
     return None if asking is None else Hold(nodes=asking.held)
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes that a hook has not allowed, and request the hook calls that are needed."""
+    """Block the nodes that a hook has not allowed yet, and request the hook calls that are needed."""
     if (asking := _begin(situation)) is None:
         return None
     while asking.hold_candidates():  # the batches replace held nodes with others, which need replies too
@@ -65,7 +68,7 @@ def _begin(situation: Situation) -> "_Asking | None":
 
 
 class _Asking:
-    """The calls and holds of one reconcile."""
+    """Collects, for one reconcile, the hook calls to make and the nodes that must wait for a hook."""
 
     def __init__(self, situation: Situation, replies: HookReplies) -> None:
         self.calls: set[HookCall] = set()
@@ -77,7 +80,7 @@ class _Asking:
         self._repeated: list[HookCall] = []
 
     def keep_refusals(self) -> None:
-        """Hold the nodes that a hook did not allow, and keep calling it for them while other nodes go ahead."""
+        """Block the nodes whose `BeforeNode` hook has denied them or failed, and repeat those hook calls."""
         situation = self._situation
         refusals = (
             (call, reply)
@@ -91,7 +94,7 @@ class _Asking:
                 self._refuse([node], _refusal(call, reply))
 
     def hold_candidates(self) -> bool:
-        """Hold the next candidates that some hook has not allowed yet. Return whether there were any."""
+        """Block the next candidates that some hook has not allowed yet. Return whether any node was blocked."""
         situation, before = self._situation, len(self.held)
         assert situation.form is not None
         decided = situation.form(situation.holds.plus(Hold(nodes=self.held), situation.facts))
@@ -142,7 +145,7 @@ class _Asking:
             self.held[node.name] = self.refused.setdefault(node.name, refusal).reason
 
     def _waits(self, node: NodeFacts) -> bool:
-        """Whether the hooks must allow the node: it has work left, is not in a batch yet, and is not new."""
+        """Whether the node needs the hooks' permission: it has work left, is not in a batch yet, and is not new."""
         situation = self._situation
         if node.outcome is not None or node.is_member or is_at_work(node):
             return False
@@ -161,7 +164,7 @@ class _Asking:
 def _refusal(call: HookCall, reply: HookReply) -> _Refusal:
     code = Code.HOOK_DENIED if reply.verdict is Verdict.DENIED else Code.HOOK_UNAVAILABLE
     return _Refusal(
-        Reason(code, refusal_text(call, reply), "the hook allows it, or you remove the hook from spec.hooks"),
+        Reason(code, refusal_text(call, reply), "the hook allows the node, or you remove the hook from spec.hooks"),
         reply.since,
     )
 
@@ -179,7 +182,10 @@ def _conditions(refused: dict[str, _Refusal], overdue: set[_Refusal]) -> Iterato
 
 
 def _summary(refused: dict[str, _Refusal]) -> str:
-    """List each response with the nodes that it holds, most frequent first. `cli/cluster/hook_replies` parses this."""
+    """List each hook response with the nodes that it blocks, most frequent first.
+
+    `cli/cluster/hook_replies` parses this text.
+    """
     nodes = defaultdict[str, list[str]](list)
     for name in sorted(refused):
         nodes[refused[name].reason.text].append(name)

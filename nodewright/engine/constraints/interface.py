@@ -20,10 +20,11 @@ from nodewright.model.snapshot import Snapshot
 
 
 class HoldCondition(NamedTuple):
-    """A condition of the NodeWright that is True while a hold lasts. Use the type `Waiting` for a new one.
+    """A NodeWright condition that is True while a constraint blocks nodes. New constraints should use `Waiting`.
 
-    The reason of a `Waiting` condition is a `Code`. Only the condition whose code the most nodes report is published,
-    and none if no node reports one. For other types, such as `Stalled`, the first constraint's condition is published.
+    The reason of a `Waiting` condition is a `Code`. Of several `Waiting` conditions, only the one whose code the most
+    nodes show is published. A code that no node shows is never published. For other types, such as `Stalled`, the first
+    constraint's condition is published.
     """
 
     type: str
@@ -40,16 +41,19 @@ class Hold:
     everywhere: Reason | None = None
     nodes: Mapping[str, Reason] = field(default_factory=dict)
     stops_work: bool = False
-    """If set, held nodes in progress finish their running Jobs but start no new stage. By default they continue."""
+    """If True, blocked nodes in progress finish their running Jobs but start no new stage. If False, they go on."""
     condition: HoldCondition | None = None
     ask_again_at: float | None = None
     """When to evaluate the constraint again even if the cluster has not changed, in seconds since the epoch."""
     conditions: tuple[HoldCondition, ...] = ()
     """Further conditions, such as a `Waiting` for each code in use and a `Stalled`."""
     give_back: Mapping[str, Reason] = field(default_factory=dict)
-    """Nodes in progress that lose their pick, claim and cordon (WIN-4). Hold them in `nodes` too, with `stops_work`."""
+    """Nodes in progress that must leave their batch, which also releases their `Claim` and cordon (WIN-4).
+
+    List these nodes in `nodes` too, and set `stops_work`.
+    """
     parked: AbstractSet[str] = frozenset()
-    """Held nodes in progress whose pick gets the mark `parked` until they continue."""
+    """Blocked nodes that stay in their batch. Their `Pick` has `parked` set until they continue."""
     pulls: Pulls | None = None
     calls: frozenset[HookCall] = frozenset()
     deferrals: Deferrals = field(default_factory=Deferrals)
@@ -57,12 +61,12 @@ class Hold:
 
 @dataclass(frozen=True, slots=True)
 class Holds:
-    """The holds of several constraints, combined."""
+    """The combined result of several constraints: which nodes must wait, and why."""
 
     everywhere: Reason | None = None
     """Why no node starts."""
     stopped: bool = False
-    """Nodes in progress are stopped too."""
+    """Whether `everywhere` also keeps the nodes in progress from starting their next stage."""
     nodes: Mapping[str, Reason] = field(default_factory=dict)
     """The nodes that neither start nor continue."""
     conditions: tuple[HoldCondition, ...] = ()
@@ -74,7 +78,7 @@ class Holds:
     deferrals: Deferrals = field(default_factory=Deferrals)
 
     def plus(self, hold: Hold, facts: Mapping[str, NodeFacts]) -> "Holds":
-        """Return these holds combined with a later one. Earlier reasons take precedence."""
+        """Return a copy with the next constraint's `Hold` added. A node that already has a reason keeps it."""
         stops_all = hold.stops_work and hold.everywhere is not None
         nodes = hold.nodes
         if not hold.stops_work and self.everywhere is not None:
@@ -109,23 +113,24 @@ class Situation:
     gates: Mapping[str, Gate]
     select: Callable[[Holds], Sequence[NodeFacts]]
     turn: Turn | None = None
-    """The order among NodeWrights; None during a deletion, which ignores that order."""
+    """Which nodes wait for a NodeWright that runs before this one. None in a deletion, which does not wait."""
     holds: Holds = field(default_factory=Holds)
-    """The holds of the earlier constraints."""
+    """The combined result of the constraints that ran before this one."""
     new: AbstractSet[str] = frozenset()
-    """The nodes that have never served workloads (SAF-3a), except those whose pick already records that."""
+    """The nodes that have never served workloads (SAF-3a), except those whose `Pick` already has `new` set."""
     claimed: AbstractSet[str] = frozenset()
-    """The nodes that this NodeWright or a later one has claimed (BUD-10)."""
+    """The nodes that have a `Claim` from this NodeWright, or from one that runs after it (BUD-10)."""
     revision: str = ""
     health: Review | None = None
     """None without `spec.health`, and during a deletion."""
     form: Callable[[Holds], Decided] | None = None
-    """Forms the batches under given holds, for constraints that need more than `candidates`. None in a deletion."""
+    """Previews the batches for given `Holds`, if a constraint needs more than `candidates`. None in a deletion."""
 
     def candidates(self) -> Sequence[NodeFacts]:
-        """Return the nodes that start now unless this constraint or a later one holds them, by preference.
+        """Return the nodes that start now unless this constraint or a later one blocks them, in starting order.
 
-        The batches replace a held candidate with another node. To admit only some, hold all other nodes.
+        If a constraint blocks a candidate, the batch takes another node instead. To let only certain nodes start, a
+        constraint must therefore block all other nodes.
         """
         return self.select(self.holds)
 
@@ -141,7 +146,10 @@ def is_at_work(node: NodeFacts) -> bool:
 
 
 def is_status_in_flight(situation: Situation) -> bool:
-    """Whether a node is being marked `waiting`, as happens during a short hold. It would miss the batch."""
+    """Whether the operator is still writing the status `waiting` to a node that could start.
+
+    This happens after a constraint has briefly blocked the node. A batch that is formed now would miss that node.
+    """
     written = (situation.facts.get(name) for name, pick in situation.snapshot.busy.items() if not pick or pick.over)
     return any(
         node is not None and node.startable and node.outcome is None and node.last_status != Status.WAITING

@@ -1,4 +1,4 @@
-"""No node starts while the old operator is active (MIG-3). A deletion is not held."""
+"""No node starts while the legacy Skyhook operator is active (MIG-3). Deleting a NodeWright is not blocked."""
 
 import msgspec
 
@@ -7,7 +7,7 @@ from nodewright.model.reason import Code
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold every node. A NodeWright that mirrors a Skyhook also stops its nodes in progress."""
+    """Keep every node from starting. A NodeWright that mirrors a Skyhook also stops its nodes in progress."""
     migration = situation.snapshot.gate
     reason = migration.held
     if reason is None or situation.scope.deleting:

@@ -8,7 +8,7 @@ from nodewright.model.snapshot import CR
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold every node of a paused or disabled NodeWright."""
+    """Keep every node of a paused or disabled NodeWright from starting."""
     reason = reason_of(situation.snapshot.cr)
     return None if reason is None else Hold(everywhere=reason)
 

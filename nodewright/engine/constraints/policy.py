@@ -1,4 +1,4 @@
-"""No stage starts while the DeploymentPolicy is missing or invalid (ROL-16). A deletion is not held (CHG-12)."""
+"""No stage starts while the DeploymentPolicy is missing or invalid (ROL-16), except during a deletion (CHG-12)."""
 
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.rollout.compartments import policy_of
@@ -6,7 +6,7 @@ from nodewright.model.reason import Code
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold every node of a NodeWright whose policy cannot be used."""
+    """Block every node if the NodeWright's DeploymentPolicy is missing or invalid."""
     _, reason = policy_of(situation.scope.spec, situation.snapshot.policies)
     if reason is None or situation.scope.deleting:
         return None

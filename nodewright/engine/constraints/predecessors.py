@@ -1,10 +1,13 @@
-"""A node waits until the NodeWrights that come earlier are complete on it (ROL-17)."""
+"""A node waits until every NodeWright that is ahead in priority order is complete on that node (ROL-17)."""
 
 from nodewright.engine.constraints.interface import Hold, Situation
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes that a predecessor still needs; with `sequencing: all`, every node."""
+    """Block the nodes on which a NodeWright that runs first is not complete.
+
+    If that NodeWright has `sequencing: all`, block every node until it is complete everywhere.
+    """
     turn = situation.turn
     if turn is None:
         return None

@@ -13,12 +13,15 @@ from nodewright.model.texts import shorten
 from nodewright.model.write_key import job_key
 
 GATHER_SECONDS: Final = 15.0
-"""How long a batch waits for its remaining pulls after one finishes. No node can join a batch that has started."""
+"""How long a batch waits for its remaining image pulls after one pull finishes.
+
+The wait is needed because no node can join a batch that has started.
+"""
 _NAMES_SHOWN: Final = 5
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes whose images are not pulled yet."""
+    """Keep a node from starting until its images have been pulled."""
     scope, before = situation.scope, situation.holds
     if not scope.spec.pre_pull_images or scope.deleting:
         return None
@@ -40,7 +43,10 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def _needs_pull(situation: Situation, node: NodeFacts) -> bool:
-    """Whether the node must pull first. That saves no downtime if it is cordoned, in progress or new (SAF-3a)."""
+    """Whether the node must pull its images before it starts.
+
+    A node that is cordoned, in progress or new (SAF-3a) need not, because pulling first would save no downtime.
+    """
     return node.outcome is None and not (node.own_cordon or is_at_work(node) or node.name in situation.new)
 
 
@@ -67,7 +73,7 @@ def _pulling(situation: Situation, pull: Pull) -> Reason:
         )
     if pull.job is None and (answer := situation.snapshot.refused.get(job_key(pull.job_name(cr)))) is not None:
         text = f"the Job that pulls its images was rejected: {shorten(answer.text)}"
-        return Reason(Code.JOB_REFUSED, text, "the API server accepts the Job; the operator keeps retrying", answer.at)
+        return Reason(Code.JOB_REFUSED, text, "the API server accepts a retry of the Job", answer.at)
     selector = f"{keys.LABEL_NAME}={keys.label_value(cr)},{keys.LABEL_STAGE}={keys.PULL_STAGE}"
     command = f"kubectl get pods -n {situation.scope.settings.namespace} -o wide -l {selector}"
     return Reason(Code.PULLING, "pulling images; the node stays in service", "the pull finishes", command=command)
@@ -77,7 +83,7 @@ def _failed(situation: Situation, pull: Pull) -> Reason:
     return Reason(
         Code.IMAGE_PULL,
         f"{pull.failure}; the node stays in service",
-        "a retry succeeds; check the image, its version, the registry and the pull secret",
+        "a retry succeeds, for example after you fix the image, its version, the registry or the pull secret",
         command=f"kubectl edit nodewright {situation.scope.name}",
     )
 

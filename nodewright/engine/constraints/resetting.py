@@ -1,4 +1,4 @@
-"""Holds all nodes while `kubectl nodewright reset` is still writing, so that the first batch is full (SAF-17)."""
+"""Starts no node while `kubectl nodewright reset` is updating nodes, so that the first batch is full (SAF-17)."""
 
 from nodewright.api import keys
 from nodewright.engine.constraints.interface import Hold, Situation
@@ -8,7 +8,10 @@ from nodewright.model.times import LAST_TIME, rfc3339
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold every node until the annotation is removed. It expires, in case the command is killed."""
+    """Keep every node from starting until the `reset` command removes its annotation from the NodeWright.
+
+    The annotation has an expiry time, in case the command is killed.
+    """
     cr = situation.snapshot.cr
     until = seconds(cr.meta.annotations.get(keys.RESETTING_UNTIL))
     if until <= situation.now:
@@ -16,7 +19,7 @@ def hold(situation: Situation) -> Hold | None:
     reason = Reason(
         Code.RESETTING,
         "waiting for a reset to finish updating the nodes",
-        f"the reset finishes, or its hold expires at {rfc3339(min(until, LAST_TIME))}",
+        f"the reset finishes, or the wait expires at {rfc3339(min(until, LAST_TIME))}",
         command=f"kubectl annotate nodewright {cr.name} {keys.RESETTING_UNTIL}-",
     )
     return Hold(everywhere=reason, ask_again_at=until)

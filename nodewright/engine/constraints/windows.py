@@ -1,4 +1,7 @@
-"""Disruptive work starts only while every MaintenancePolicy of the node is open; a freeze holds all work (WIN)."""
+"""Enforces the maintenance windows and freezes of MaintenancePolicies (WIN).
+
+Disruptive work starts on a node only while all its policies have an open window. During a freeze, no work starts.
+"""
 
 import math
 from collections import Counter
@@ -25,7 +28,7 @@ _REASONS_SHOWN = 5
 
 
 class _Closure(NamedTuple):
-    """Why a set of policies admits no node now."""
+    """Why the windows or freezes of a set of policies let no node start now."""
 
     reason: Reason
     is_closed: bool
@@ -34,7 +37,10 @@ class _Closure(NamedTuple):
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Hold the nodes of closed policies. Nodes whose disruptive work has not begun are removed from their batch."""
+    """Block the nodes that are outside their maintenance window or under a freeze.
+
+    A node that is already in a batch leaves the batch if its disruptive work has not begun.
+    """
     now = situation.now
     policies = [each for each in situation.snapshot.maintenance if not each.calendar.is_trivial]
     if not policies:
@@ -62,7 +68,7 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def urgent_until(cr: CR, now: float) -> float | None:
-    """Return until when the NodeWright's annotation lifts windows and freezes, if it does now (WIN-6)."""
+    """Return the time until which the NodeWright's urgent annotation overrides windows and freezes, or None (WIN-6)."""
     until = parse_instant(cr.meta.annotations.get(keys.URGENT_UNTIL, ""))
     return until if until is not None and now < until else None
 
@@ -73,10 +79,14 @@ class _Held:
     give_back: dict[str, Reason]
     parked: set[str]
     closing: set[str]
-    """The nodes that will leave their batch or be parked. Their pods can determine which, even during a pause."""
+    """The nodes in progress whose window has closed.
+
+    A node that waits for protected pods stays in its batch, and any other node leaves the batch. The pods of these
+    nodes may therefore need watching, even while the NodeWright is paused.
+    """
 
     def add(self, situation: Situation, node: NodeFacts, closure: _Closure) -> None:
-        """Decide what the closure means for one node."""
+        """Decide whether the closed window or freeze makes this node wait, leave its batch, or neither."""
         gate = situation.gates.get(node.name)
         phase = gate.drain.phase if gate is not None and gate.drain is not None else None
         if not is_at_work(node) and phase is not Phase.TIMED_OUT:
@@ -97,12 +107,15 @@ class _Held:
 
 
 def _knows_protected_pods(situation: Situation) -> bool:
-    """Whether the protected pods are known without listing the node's pods, which `honorPodAnnotation` requires."""
+    """Whether the protected pods are already known. With `honorPodAnnotation`, each node's pods must be listed."""
     return not situation.scope.spec.workloads.honor_pod_annotation and situation.snapshot.protected_pods() is not None
 
 
 def _continues(situation: Situation, node: NodeFacts) -> bool:
-    """Whether a partly changed node may resume outside a window (WIN-3). Retrying a disruptive failure may not."""
+    """Whether a partly changed node may resume outside a window (WIN-3).
+
+    A failed node must wait for a window if its retry includes disruptive work.
+    """
     if node.pick is None or not node.is_member or not has_begun_disruption(situation.scope, node):
         return False
     return node.pick.outcome != "erroring" or not is_disruptive(situation.scope, node)

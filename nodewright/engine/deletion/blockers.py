@@ -1,4 +1,7 @@
-"""Finds what blocks a deletion, and reports it as a condition, `Stalled` and one Warning (CHG-12, invariant 6)."""
+"""Finds what blocks the deletion of a NodeWright (CHG-12, invariant 6).
+
+The cause is reported in the conditions `DeletionBlocked` and `Stalled`, and in one Warning event.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -40,8 +43,8 @@ def find_causes(
 ) -> tuple[Blocked | None, list[float]]:
     """Return what blocks the deletion, and the times at which to check again.
 
-    `terminating` are the unfinished Jobs that are being deleted, and `unclean` the nodes that still need a write. Both
-    block the deletion once they have taken more than a minute.
+    `terminating` describes the unfinished Jobs that are being deleted. `unclean` lists the nodes that the operator
+    still has to clean up. Such a Job or node counts as blocking once it has taken more than a minute.
     """
     causes, wakes = [], []
     stuck = set()
@@ -67,7 +70,7 @@ def find_causes(
 
 
 def without_spec(cr: CR, pending: list[Node], other: Blocked | None) -> Blocked:
-    """Describe uninstalls that are blocked by an unreadable spec, and add the causes of `other`.
+    """Report that the uninstalls cannot run because the spec is unreadable. Append the message of `other`, if any.
 
     A partial spec is never used to start an uninstall.
     """
@@ -135,7 +138,7 @@ def pending_causes(
 
 
 def _switched_off(cr: CR) -> str:
-    """Name the pause or disable annotation, or both, and how to remove it."""
+    """Say whether the NodeWright is paused, disabled or both, and which annotations the user must remove."""
     switches = {keys.PAUSE: "paused", keys.DISABLE: "disabled"}
     found = {key: word for key, word in switches.items() if cr.meta.annotations.get(key) == "true"}
     annotations = "annotations" if len(found) > 1 else "annotation"
@@ -168,7 +171,7 @@ def _causes(node: Node, facts: NodeFacts | None, outcome: NodeOutcome | None, dr
 
 
 def shows_blocked(cr: CR) -> bool:
-    """Whether the condition is published as True."""
+    """Whether the NodeWright's status has the condition `DeletionBlocked` set to True."""
     return _published(cr, CONDITION).get("status") == "True"
 
 
@@ -190,7 +193,7 @@ def conditions(blocked: Blocked | None) -> tuple[Wanted, ...]:
 
 
 def draft(cr: CR, blocked: Blocked | None, now: float) -> StatusDraft | None:
-    """Return the status with the condition set or resolved, or None if there is nothing to report."""
+    """Return the status with `DeletionBlocked` set or resolved, or None if there is nothing to report."""
     if blocked is None and not shows_blocked(cr):
         return None
 

@@ -12,7 +12,11 @@ from nodewright.model.snapshot import CR
 
 @dataclass(frozen=True, slots=True, eq=False)
 class NodeCleanup:
-    """Whether the node has packages to uninstall, its unfinished Jobs, and the plan that removes the rest."""
+    """What a NodeWright's deletion still has to do on one node.
+
+    `pending` is True if the node has packages to uninstall. `plan` removes the NodeWright's Jobs and data from the
+    node.
+    """
 
     node: Node
     pending: bool

@@ -1,4 +1,4 @@
-"""Cleans up after nodes that left the selection or were deleted (ROL-1, ROL-19, JOB-11, CON-16)."""
+"""Cleans up after nodes that a NodeWright no longer selects, or that were deleted (ROL-1, ROL-19, JOB-11, CON-16)."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -30,9 +30,11 @@ from nodewright.model.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class Leavers:
-    """The nodes that left the selection: their plans, warnings (JOB-15a) and the slots they hold, by compartment.
+    """The cleanup of the nodes that the NodeWright no longer selects (JOB-15a).
 
-    `awaits_status` is set while one of them waits for status to record the order number of its pick.
+    `slots` counts, by compartment, the deselected nodes that still count against the budget.
+
+    `awaits_status` is True while a node's cleanup waits for the NodeWright's status to record the node's order number.
     """
 
     plans: list[NodePlan]
@@ -41,13 +43,16 @@ class Leavers:
     awaits_status: bool
 
     def deadlines(self, now: float) -> list[float]:
-        """When to reconcile again. A held slot is polled, since its node's changes trigger no reconcile."""
+        """Return the times at which to reconcile again.
+
+        A deselected node that still counts against the budget is polled, because its changes trigger no reconcile.
+        """
         due = [warning.due for warning in self.stage_warnings if warning.due > now]
         return [*due, now + 1.0] if self.slots else due
 
 
 def leaving_picks(cache: NodeCache) -> list[Pick]:
-    """Return the picks that are still on unselected nodes. Their order numbers must not be reused (ROL-14)."""
+    """Return each `Pick` that is still on a deselected node, so that its order number is not reused (ROL-14)."""
     return [
         pick
         for record in cache.unselected.values()
@@ -60,9 +65,10 @@ def _pick(scope: Scope, record: NodeRecord) -> Pick | None:
 
 
 def _slots(cache: NodeCache, snapshot: Snapshot) -> Counter[str]:
-    """Count by compartment the unselected nodes that still have a Job, the cordon or writes in flight (ROL-1, ROL-5).
+    """Count, by compartment, the deselected nodes that still count against the budget (ROL-1, ROL-5).
 
-    A node that is not Ready or cannot be written holds no slot, since it may stay that way.
+    Such a node has an unfinished Job, the NodeWright's cordon, or writes in progress. A node that is not Ready or
+    cannot be updated is not counted, because it may stay that way.
     """
     held, refused = Counter[str](), unwritable(snapshot)
     for name, record in cache.unselected.items():
@@ -78,9 +84,13 @@ def _slots(cache: NodeCache, snapshot: Snapshot) -> Counter[str]:
 
 
 def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
-    """Plan the unselected nodes that still have keys, or a Job that is unfinished or unrecorded (ROL-1, JOB-3).
+    """Plan the cleanup of deselected nodes (ROL-1, JOB-3).
 
-    A pick stays until status has its order number, since it may be the only record of it (ROL-14).
+    A node needs cleanup if it still has the NodeWright's labels or annotations, an unfinished Job, or a Job whose
+    result is not recorded.
+
+    A node keeps its `Pick` until the NodeWright's status has recorded the order number. Until then, the pick may be the
+    only record of that number (ROL-14).
     """
     plans: list[NodePlan] = []
     stage_warnings: list[StageWarning] = []
@@ -109,7 +119,7 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
 
 
 def _tells(pick: Pick | None, published: Mapping[str, Any]) -> bool:
-    """Whether status has yet to record the pick's order number."""
+    """Whether the NodeWright's status has yet to record the order number of this `Pick`."""
     return pick is not None and not is_published(published, pick) and not is_void(published, pick)
 
 
@@ -118,7 +128,7 @@ def _is_news(job: Job) -> bool:
 
 
 def _with_news(scope: Scope, record: NodeRecord, plan: NodePlan, snapshot: Snapshot) -> NodePlan:
-    """Add the results of finished Jobs to the plan: a Job may end just as its node leaves (JOB-3, ROL-1)."""
+    """Add the results of finished Jobs to the plan. A Job may end just as its node is deselected (JOB-3, ROL-1)."""
     node = record.node
     before = node_state.parse(node.metadata.annotations.get(scope.keys.state))
     if isinstance(before, Malformed):
@@ -150,7 +160,10 @@ def homeless_jobs(cache: NodeCache, snapshot: Snapshot) -> tuple[JobDelete, ...]
 
 
 def stale_metadata(cache: NodeCache, snapshot: Snapshot) -> tuple[ConfigMapDelete, ...]:
-    """Delete the metadata ConfigMaps that no node needs (CON-16), and those of an earlier NodeWright (CHG-13)."""
+    """Delete the node metadata ConfigMaps that no node needs (CON-16).
+
+    Also delete those left behind by a deleted NodeWright with the same name (CHG-13).
+    """
     left = tuple(
         ConfigMapDelete(c)
         for c in cache.configmaps.foreign.objects

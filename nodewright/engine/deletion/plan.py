@@ -1,4 +1,8 @@
-"""Plans a deletion (CHG-11, CHG-12): Jobs go first, then the keys on nodes, the ConfigMaps and the finalizer."""
+"""Plans the deletion of a NodeWright (CHG-11, CHG-12).
+
+The Jobs are removed first, then the NodeWright's labels and annotations on nodes, then the ConfigMaps, and finally the
+finalizer.
+"""
 
 from dataclasses import dataclass, field
 
@@ -19,7 +23,7 @@ from nodewright.model.snapshot import Snapshot
 
 @dataclass(slots=True)
 class _Found:
-    """What the nodes still need: cleanups, uninstalls (`pending`), and the end of Jobs that are being deleted."""
+    """What a deletion still waits for: node cleanups, uninstalls (`pending`), and Jobs that are terminating."""
 
     nodes: list[NodePlan] = field(default_factory=list)
     pending: list[Node] = field(default_factory=list)
@@ -77,7 +81,7 @@ def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired) -> _F
 def _waiting(
     snapshot: Snapshot, found: _Found, homeless: tuple[JobDelete, ...], now: float, reported: Reported, limit: int
 ) -> Plan:
-    """The plan while the deletion still waits. Waits of over a minute are reported (CHG-12, JOB-15a)."""
+    """Return the plan for a deletion that cannot finish yet. Waits of over a minute are reported (CHG-12, JOB-15a)."""
     cr = snapshot.cr
     blocked, wakes = find_causes(snapshot, found.terminating, (n.node for n in found.nodes), now)
     if found.pending:

@@ -39,7 +39,7 @@ from nodewright.model.write_key import configmap_key
 
 @dataclass(frozen=True, slots=True)
 class Cleaning:
-    """The work other than uninstalls: nodes to clean, Jobs without a node, and Jobs that are being deleted."""
+    """A deletion's work besides uninstalls: nodes to clean up, Jobs of deleted nodes, and terminating Jobs."""
 
     nodes: tuple[NodePlan, ...]
     homeless: tuple[JobDelete, ...]
@@ -94,7 +94,11 @@ def plan_uninstalls(
 
 
 def _unstoppable(batches: Batches) -> Batches:
-    """Adapt the batches for a deletion: ignore stops, and run one node at a time if the policy is unusable (CHG-12)."""
+    """Adapt the batches so that they cannot block a deletion (CHG-12).
+
+    A compartment that stopped after failures continues. If the DeploymentPolicy is missing or invalid, one node runs at
+    a time.
+    """
     states = {
         name: {**state, "shouldStop": False} if isinstance(state, Mapping) else state
         for name, state in batches.before.batch_states.items()
@@ -108,7 +112,10 @@ def _unstoppable(batches: Batches) -> Batches:
 def _through(
     cache: NodeCache, names: Iterable[str], of: Mapping[str, NodeOutcome], now: float
 ) -> dict[str, NodeOutcome]:
-    """The outcomes of nodes with nothing to uninstall: complete once cleaned (LIF-9), else waiting for a Job to end."""
+    """Return the outcomes of the nodes that have nothing to uninstall.
+
+    Such a node is complete once it is cleaned up (LIF-9). Before that, it may be waiting for a Job to end.
+    """
     found: dict[str, NodeOutcome] = {}
     for name in names:
         facts, outcome = cache.selected[name], of[name]
@@ -120,7 +127,10 @@ def _through(
 
 
 def _configmaps(cache: NodeCache, snapshot: Snapshot, now: float) -> ConfigMaps:
-    """Recreate missing ConfigMaps of uninstalls (JOB-1). A rejected or foreign one holds its package (CHG-12)."""
+    """Recreate the missing ConfigMaps of the packages to uninstall (JOB-1).
+
+    A package must wait if its ConfigMap is rejected, or if another owner has a ConfigMap of that name (CHG-12).
+    """
     cr, scope = snapshot.cr, cache.scope
     writes, held, wakes = list[ConfigMapWrite](), dict[str, Reason](), list[float]()
     for name in sorted(scope.uninstalls):

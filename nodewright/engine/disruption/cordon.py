@@ -1,4 +1,4 @@
-"""Decides when a NodeWright takes, keeps and releases its cordon (INT-1, INT-3, INT-16)."""
+"""Decides when a NodeWright cordons a node, keeps it cordoned, and releases the cordon (INT-1, INT-3, INT-16)."""
 
 from nodewright.api import keys
 from nodewright.engine.node.cr_scope import NodeKeys
@@ -10,9 +10,9 @@ from nodewright.model.outcome import Mode
 def release(own: NodeKeys, node: Node) -> tuple[dict[str, str | None], bool | None]:
     """Return the annotations and the value of `unschedulable` that release the NodeWright's cordon.
 
-    The node becomes schedulable if this was the last cordon annotation. Otherwise one remaining annotation is rewritten
-    unchanged, so that the patch tests that it still exists. If two NodeWrights release at the same time, the second one
-    then finds out that it is the last (INT-3).
+    The node becomes schedulable if this was the last cordon annotation. Otherwise the patch rewrites one of the other
+    cordon annotations unchanged, so the patch fails if that annotation is gone. If two NodeWrights release their
+    cordons at the same time, the second patch fails, and its retry uncordons the node (INT-3).
     """
     annotations = node.metadata.annotations
     if own.cordon not in annotations:
@@ -29,7 +29,10 @@ def _is_cordon(key: str) -> bool:
 
 
 def takes(own: NodeKeys, node: Node) -> bool:
-    """Whether a NodeWright that needs a cordon must write its own. Under a foreign cordon it does not (INT-3)."""
+    """Whether a NodeWright that needs the node cordoned must write its own cordon.
+
+    It writes none if a user or another controller has cordoned the node (INT-3).
+    """
     annotations = node.metadata.annotations
     mine = annotations.get(own.cordon) == "true"
     if not node.spec.unschedulable:
@@ -40,7 +43,10 @@ def takes(own: NodeKeys, node: Node) -> bool:
 
 
 def is_kept(facts: NodeFacts, mode: Mode) -> bool:
-    """Whether the NodeWright keeps its cordon: it still needs it (INT-16), or must not touch the node (ROL-2)."""
+    """Whether the NodeWright keeps the node cordoned.
+
+    It does while its work needs the cordon (INT-16), and while the node is ignored (ROL-2) or has unreadable state.
+    """
     if facts.malformed is not None or facts.ignored:
         return True
     return facts.cordon_needed or (facts.cordon_ahead and mode is not Mode.DISABLED)

@@ -14,7 +14,10 @@ def is_disruptive(scope: Scope, node: NodeFacts) -> bool:
 
 
 def has_begun_disruption(scope: Scope, node: NodeFacts) -> bool:
-    """Whether a stage that needs the cordon has started, for an incomplete package or since the node's pick."""
+    """Whether disruptive work has begun on the node, that is, a stage that needs a cordon has started.
+
+    A stage counts if its package is still incomplete, or if it started after the node was selected for its batch.
+    """
     if is_unverified(node.health, cordoned=node.own_cordon) or any(_has_begun(scope, each) for each in node.packages):
         return True
     if node.pick is None or node.pick.over:

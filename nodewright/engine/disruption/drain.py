@@ -51,16 +51,16 @@ class Drain:
 
     phase: Phase
     start: str | None = None
-    """The value that `drainStart_<cr>` must have; None removes it."""
+    """The value to store in the node's `drainStart_<cr>` annotation. None removes the annotation."""
     protected: tuple[WorkloadPod, ...] = ()
     evictions: tuple[PodEviction, ...] = ()
     blocking: tuple[BlockingPod, ...] = ()
     leaving: int = 0
     wake_at: float | None = None
     ending: tuple[float, str] | None = None
-    """The earliest deletion time of a terminating pod, and that pod. Nothing else reveals a kubelet that is down."""
+    """The deletion time and name of the pod that is due to end first. An overdue pod reveals a dead kubelet."""
     record: EvictedRecord | None = None
-    """The value that `drainEvicted_<cr>` must have; None leaves it as it is."""
+    """The value to store in the node's `drainEvicted_<cr>` annotation. None leaves the annotation unchanged."""
     volumes: tuple[str, ...] = ()
     """The volumes that the node waits for."""
 
@@ -102,18 +102,21 @@ def look_at_drain(scope: Scope, node: Node, snapshot: Snapshot, now: float, rebo
 
 
 def holds_every_drain(pod: WorkloadPod, namespace: str) -> bool:
-    """Whether every drain has to get the pod off its node, unless `skipPods` selects it."""
+    """Whether even a drain with default settings must remove the pod. Only `skipPods` can then exempt the pod."""
     return is_selected(pod, _DEFAULT, namespace)
 
 
 def eviction_due(answer: Answer) -> float:
-    """Return when to retry a rejected eviction: after 30 s for a budget, otherwise after 10 s to 5 min (INT-7)."""
+    """Return when to retry a rejected eviction (INT-7).
+
+    The delay is 30 s if a PodDisruptionBudget rejected the eviction. Otherwise it grows from 10 s to 5 min.
+    """
     pace = DISRUPTION_BUDGET if answer.reason == PDB else REFUSED
     return answer.at + pace.after(answer.count)
 
 
 def _protected(scope: Scope, node: Node, snapshot: Snapshot, selected: Iterable[WorkloadPod]) -> Drain | None:
-    """Return the drain if protected pods block it or have not been listed yet, otherwise None (INT-4)."""
+    """Return the drain's state if protected pods block it or have not been listed yet, otherwise None (INT-4)."""
     if scope.spec.pod_non_interrupt_labels.empty:
         return None
     protected = snapshot.protected_pods()
@@ -138,7 +141,11 @@ def _progress(
     record: EvictedRecord,
     start: str | None,
 ) -> Drain:
-    """The drain while `selected` pods are left, or while the budgets of the `held` pods do not allow the reboot."""
+    """Return the state of an unfinished drain.
+
+    `selected` are the pods that must still leave the node. `held` are the pods that stay, but whose
+    PodDisruptionBudgets do not allow the reboot.
+    """
     config, shown = scope.spec.drain_config, _shown(scope, node)
     blockers = [found for pod in selected if (found := blocker(pod, config)) is not None]
     running = [pod for pod in selected if pod.metadata.deletion_timestamp is None]
@@ -170,7 +177,10 @@ def _progress(
 
 
 def _drained(scope: Scope, node: Node, now: float) -> Drain:
-    """Return the drain once no pod blocks the reboot. The wait for volumes has its own limit and never fails a node."""
+    """Return the drain's state once no pod blocks the reboot.
+
+    The node may still wait for volumes to unmount. That wait has its own time limit and never fails the node.
+    """
     record, volumes = evicted.awaited_volumes(_record(scope, node), node, now)
     if not volumes:
         return Drain(Phase.DRAINED)
@@ -178,7 +188,7 @@ def _drained(scope: Scope, node: Node, now: float) -> Drain:
 
 
 def _unseen(scope: Scope, node: Node, begun: str | None, now: float) -> Drain:
-    """Return the drain while the node's pods have not been listed.
+    """Return the drain's state while the node's pods have not been listed yet.
 
     The node keeps its list of blocking pods (INT-8), and a drain that has timed out stays timed out (INT-9).
     """
@@ -194,7 +204,8 @@ def _why_kept(
 ) -> BlockingPod | None:
     """Return why the pod is still on the node: its eviction was rejected, or its controller keeps recreating it.
 
-    A rejection from before a restart is in `shown`, and applies until the eviction is retried.
+    `shown` has the rejections that were stored on the node before the operator restarted. Each applies until its
+    eviction is retried.
     """
     answer = _answer(pod, config, snapshot)
     if answer is not None:
@@ -214,9 +225,9 @@ def _timed_out(
     snapshot: Snapshot,
     ends: float,
 ) -> Iterable[BlockingPod]:
-    """Return every pod left at the timeout, with its last rejected eviction and the time of it (SAF-15).
+    """Return the pods that remain when the drain times out, each with its last rejected eviction (SAF-15).
 
-    The operator forgets rejections that it no longer retries, so existing entries on the node are kept.
+    The operator forgets a rejection once it stops retrying, so the entries already stored on the node are kept.
     """
     answers = {pod.key: answer for pod in selected if (answer := _answer(pod, config, snapshot)) is not None}
     found = {pod.key: BlockingPod.of(pod, TIMED_OUT, _not_gone(pod)) for pod in selected}
@@ -249,8 +260,8 @@ def _shown(scope: Scope, node: Node) -> tuple[BlockingPod, ...]:
 def _started(scope: Scope, node: Node, snapshot: Snapshot) -> str | None:
     """Return when the drain's timeout began, or None if the annotation is absent or unreadable.
 
-    The time is never earlier than the takeover from the old operator: no pods were evicted while that operator was
-    stopped or held this one back.
+    After a migration, the result is no earlier than the takeover from the legacy operator. The wait for the takeover
+    must not count towards the timeout, because no pods were evicted during that wait.
     """
     text = node.metadata.annotations.get(scope.keys.drain_start)
     if not text or not seconds(text):

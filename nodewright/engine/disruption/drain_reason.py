@@ -19,7 +19,7 @@ def why_drain(drain: Drain | None, node: Node) -> Reason:
         case Phase.TIMED_OUT:
             text = f"the drain took longer than drainConfig.timeout; {_blocking(drain)}"
             return Reason(
-                Code.DRAIN_TIMEOUT, text, "the pods leave the node, or you reset the node, which removes drainStart"
+                Code.DRAIN_TIMEOUT, text, "the pods leave the node, or you reset the node, which restarts the timeout"
             )
         case Phase.BLOCKED | Phase.DRAINING if drain.blocking:
             return Reason(Code.DRAIN_BLOCKED, _blocking(drain), _release(drain))

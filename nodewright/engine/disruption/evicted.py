@@ -1,7 +1,8 @@
 """The annotation `drainEvicted_<cr>`: what a drain has to remember about pods after they are gone.
 
-It is written before the evictions and lasts as long as the cordon, so it survives a restart of the operator. It shows
-which new pods are replacements that came back to the node (SAF-13), and which volumes a reboot waits for (SAF-14).
+The annotation is written before the evictions and stays as long as the cordon, so it survives a restart of the
+operator. It identifies replacements of evicted pods that came back to the node (SAF-13), and the volumes that a reboot
+waits for (SAF-14).
 """
 
 import hashlib
@@ -23,7 +24,11 @@ VOLUME_SECONDS: Final = 120.0
 
 
 class ControllerRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
-    """One controller's pods as last seen, how many replacements came back, and when to evict again."""
+    """What a drain remembers about one workload controller, such as a ReplicaSet.
+
+    It has the controller's pods as last seen on the node, the number of replacement pods that came back to the node,
+    and the time of the next eviction.
+    """
 
     pods: tuple[str, ...] = ()
     recreated: int = 0
@@ -39,7 +44,7 @@ class EvictedRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename="cam
 
     @staticmethod
     def parse(text: str | None) -> "EvictedRecord":
-        """The record; an empty one if the annotation is absent or unreadable."""
+        """Parse the annotation. Return an empty record if the annotation is absent or unreadable."""
         try:
             return msgspec.json.decode(text or "{}", type=EvictedRecord)
         except (msgspec.DecodeError, UnicodeError, RecursionError):
@@ -53,7 +58,10 @@ class EvictedRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename="cam
 def with_pods(
     record: EvictedRecord, selected: Iterable[WorkloadPod], evicted: Container[str], now: float
 ) -> EvictedRecord:
-    """Record the selected pods, and count the new ones whose controller has already lost a pod on the node."""
+    """Add the pods that the drain must remove to the record.
+
+    A new pod counts as a replacement if another pod of its controller has already left the node or been evicted.
+    """
     by_controller: dict[str, list[WorkloadPod]] = defaultdict(list)
     for pod in selected:
         if (owner := pod.controller) is not None:
@@ -71,7 +79,7 @@ def retry_at(record: EvictedRecord, pod: WorkloadPod) -> float:
 
 
 def recreated(record: EvictedRecord, pod: WorkloadPod) -> BlockingPod | None:
-    """The pod as a blocker, if its controller keeps recreating it on the node."""
+    """Return the pod as a `BlockingPod` if its controller keeps recreating it on the node, otherwise None."""
     owner = pod.controller
     if owner is None or not _controller_record(record, pod).retry_at:
         return None
@@ -89,7 +97,10 @@ def with_volumes(
     pods: Iterable[WorkloadPod],
     inputs: RebootInputs,
 ) -> EvictedRecord | None:
-    """Record the volumes in use that only the selected pods mount; None until the claims have been looked up."""
+    """Add to the record the volumes that a reboot must wait for: those that only the pods to be evicted mount.
+
+    Return None until the pods' PersistentVolumeClaims have been looked up.
+    """
     in_use = set(node.status.volumes_in_use)
     leaving = {claim for pod in selected for claim in pod.claims}
     if not in_use or not leaving:
@@ -107,7 +118,10 @@ def with_volumes(
 
 
 def awaited_volumes(record: EvictedRecord, node: Node, now: float) -> tuple[EvictedRecord, tuple[str, ...]]:
-    """Return the record with the wait's deadline, and the volumes still to wait for. Call it once the pods are gone."""
+    """Return the updated record, and the volumes that the reboot must still wait for.
+
+    Call this once the evicted pods are gone. The first call sets the deadline of the wait in the record.
+    """
     left = tuple(name for name in record.volumes if name in node.status.volumes_in_use)
     if not left:
         return record, ()

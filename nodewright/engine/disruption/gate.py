@@ -1,6 +1,7 @@
 """Computes what a node's next stages wait for: the cordon, protected pods, the drain, other Jobs (INT-1 to INT-11).
 
-`gate_of` is pure. It runs for each node in every reconcile, unless the node's gate `is_lasting`.
+The result for one node is a `Gate`. `gate_of` is a pure function. It runs for each node in every reconcile, unless
+`is_lasting` says that the previous result is still valid.
 """
 
 from collections.abc import Iterable, Mapping
@@ -27,15 +28,15 @@ from nodewright.model.snapshot import CR, Snapshot
 class Gate(msgspec.Struct, frozen=True):
     """What blocks the stages of a node.
 
-    `drain` is None if no stage needs one. `stages` blocks every stage that is about to start, and `resuming` keeps the
-    NodeWright's suspended Jobs from resuming (INT-11).
+    `drain` is None if no stage needs a drain. `stages` is the reason why no stage may start, if there is one.
+    `resuming` is the reason why the NodeWright's suspended Jobs may not resume (INT-11).
     """
 
     drain: Drain | None = None
     stages: Reason | None = None
     resuming: Reason | None = None
     given_up: bool = False
-    """An interrupt has failed and its Job does not end, so everything that waits for it is stuck (JOB-6)."""
+    """True if an interrupt has failed but its Job does not end, which blocks all work that waits for it (JOB-6)."""
 
     @property
     def open(self) -> bool:
@@ -65,14 +66,14 @@ def drain_ahead(scope: Scope, facts: NodeFacts) -> bool:
 
 
 def needs_drain_later(scope: Scope, package: PackageFacts) -> bool:
-    """Whether the package's next stage, or its interrupt after it, needs a drained node."""
+    """Whether the package still has a drain ahead: for its next stage, or for the interrupt that follows."""
     if package.entry is None or package.stage is None or package.stage is Stage.POST_INTERRUPT:
         return False
     return behind_drain(scope, package)
 
 
 def gate_of(scope: Scope, facts: NodeFacts, snapshot: Snapshot, now: float) -> Gate:
-    """Return the gate of a node. If nothing blocks the node, the result is the `OPEN` object itself."""
+    """Return what blocks the node's stages. If nothing does, return the shared `OPEN` object."""
     gate = OPEN
     if facts.startable and facts.malformed is None and not facts.ignored:
         gate = _gate(scope, facts, snapshot, now)
@@ -84,7 +85,7 @@ def gate_of(scope: Scope, facts: NodeFacts, snapshot: Snapshot, now: float) -> G
 
 
 def is_lasting(gate: Gate, facts: NodeFacts, jobs: Iterable[Job]) -> bool:
-    """Whether the gate depends only on the facts and on `jobs`, the Jobs of all NodeWrights on the node.
+    """Whether the `Gate` can be reused until `facts` or `jobs` change. `jobs` are all Jobs on the node.
 
     Such a gate does not change with time, workload pods, or the pausing and disabling of NodeWrights.
     """
@@ -118,7 +119,7 @@ def _gate(scope: Scope, facts: NodeFacts, snapshot: Snapshot, now: float) -> Gat
 
 
 def _other_jobs(scope: Scope, facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> Reason | None:
-    """Return the reason if another Job on the node blocks its stages.
+    """Return why another Job on the node keeps the node's stages from starting, or None.
 
     Any NodeWright's interrupt blocks all stages, and a running stage blocks an interrupt (INT-11). With `serial`, a Job
     of this NodeWright that is failing but not yet marked Failed blocks too (LIF-7, JOB-12).
@@ -155,7 +156,8 @@ def _left_running(facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> 
 def _not_resumed(facts: NodeFacts, snapshot: Snapshot) -> Reason | None:
     """Return why the NodeWright's suspended Jobs cannot resume, if they cannot (INT-11).
 
-    Another NodeWright's interrupt blocks all of them, and its running stage blocks a suspended interrupt.
+    An interrupt of another NodeWright blocks every suspended Job. A running stage of another NodeWright blocks them
+    only if one of the suspended Jobs is an interrupt.
     """
     suspended = [view.job for view in facts.jobs.own if view.job.spec.suspend and not view.job.finished]
     if not suspended:
@@ -196,7 +198,8 @@ def _runs(job: Job) -> bool:
 def holds_others(job: Job) -> bool:
     """Whether stages of other NodeWrights on the node may have to wait for the Job (INT-11).
 
-    An interrupt blocks them until it is over or suspended without a pod. Any other Job does while it runs.
+    An interrupt Job blocks those stages until the interrupt is over, or until the Job is suspended and has no pod. Any
+    other Job can block them only while it runs.
     """
     if job.finished:
         return may_be_rebooting(job)
@@ -240,7 +243,10 @@ def held_from_picks(facts: Mapping[str, NodeFacts], gates: Mapping[str, Gate]) -
 def protected_nodes(
     scope: Scope, facts: Mapping[str, NodeFacts], snapshot: Snapshot, gates: Mapping[str, Gate]
 ) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-    """The nodes that protected pods hold, for `Blocked`; None until known. Annotated pods count on cordoned nodes."""
+    """Return the nodes whose drain protected pods block, for the `Blocked` condition.
+
+    Return None until the pods are listed. Pods that are protected by annotation count only on cordoned nodes.
+    """
     labelled = _labelled_nodes(scope, facts, snapshot)
     if labelled is None or not scope.spec.workloads.honor_pod_annotation:
         return labelled
@@ -271,7 +277,7 @@ def _labelled_nodes(
 
 
 def gated(scope: Scope, facts: NodeFacts, gate: Gate) -> NodeFacts:
-    """Return the node's facts with the effects of its gate.
+    """Return the node's facts, updated with any failure or warning that follows from its `Gate`.
 
     A node has failed if its drain timed out or its failed interrupt does not end, unless other work of the NodeWright
     is progressing there (INT-9, JOB-6, ROL-20). A drain that waits for a terminating pod adds a warning (JOB-15b).

@@ -1,4 +1,7 @@
-"""New nodes do not wait for failed ones, so that a cluster can still grow (SAF-3a)."""
+"""Finds the new nodes, which have never served workloads (SAF-3a).
+
+New nodes may start even when failed nodes have used up the budget, so that the cluster can still grow.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -18,7 +21,7 @@ class NewNodes:
 
 
 def find_new_nodes(scope: Scope, cohorts: Iterable[Cohort], snapshot: Snapshot) -> NewNodes:
-    """Check the pods of the nodes that may be new. The result matters only to budgets, policies, health and hooks."""
+    """Find out from their pods which nodes are new. Skip this if no budget, policy, health check or hook applies."""
     spec = scope.spec
     if not (scope.is_batched or spec.health is not None or spec.hooks or snapshot.maintenance):
         return NewNodes()

@@ -1,4 +1,4 @@
-"""Which pods a drain evicts, which it leaves, and which keep it from starting (INT-5, SAF-12, SAF-13)."""
+"""Decides which pods a drain evicts, which pods stay, and which pods block the drain (INT-5, SAF-12, SAF-13)."""
 
 from typing import Final
 
@@ -14,7 +14,7 @@ _OPERATOR_LABEL: Final = ("app.kubernetes.io/name", "nodewright-operator")
 
 
 def is_selected(pod: WorkloadPod, config: DrainConfig, namespace: str) -> bool:
-    """Whether the drain has to get the pod off the node. `namespace` is the operator's."""
+    """Whether the drain must remove the pod from the node. `namespace` is the operator's namespace."""
     if concerns_no_drain(pod, namespace) or (pod.finished and not _is_being_cleaned_up(pod)):
         return False
     if config.skips(pod.metadata.labels):
@@ -26,7 +26,7 @@ def is_selected(pod: WorkloadPod, config: DrainConfig, namespace: str) -> bool:
 
 
 def stays_through_reboot(pod: WorkloadPod, config: DrainConfig, namespace: str) -> bool:
-    """Whether the drain leaves the pod, but has to honor its PodDisruptionBudgets before a reboot (SAF-12)."""
+    """Whether the pod is not evicted, but its PodDisruptionBudgets must still allow a reboot (SAF-12)."""
     if config.evict_system_pods or config.disable_eviction or not is_system_pod(pod):
         return False
     is_exempt = concerns_no_drain(pod, namespace) or _is_of_daemon_set(pod) or _is_operator(pod, namespace)
@@ -39,7 +39,7 @@ def is_system_pod(pod: WorkloadPod) -> bool:
 
 
 def concerns_no_drain(pod: WorkloadPod, namespace: str) -> bool:
-    """Whether every drain ignores the pod, whatever its configuration: a static, stage or pull pod."""
+    """Whether every drain ignores the pod: it is a static pod, or the operator's pod for a stage or image pull."""
     meta = pod.metadata
     is_work = keys.LABEL_PACKAGE in meta.labels or keys.is_pull(meta.labels)
     ours = meta.namespace == namespace and keys.LABEL_NAME in meta.labels and is_work
@@ -47,7 +47,7 @@ def concerns_no_drain(pod: WorkloadPod, namespace: str) -> bool:
 
 
 def blocker(pod: WorkloadPod, config: DrainConfig) -> BlockingPod | None:
-    """Why a selected pod keeps the whole drain from starting, if it does. It does so until it is gone."""
+    """Return why this pod keeps the whole drain from starting, or None. Such a pod blocks until it is gone."""
     causes = []
     if not config.force and pod.controller is None:
         causes.append((UNMANAGED, "no controller (force is false)"))
@@ -61,7 +61,8 @@ def blocker(pod: WorkloadPod, config: DrainConfig) -> BlockingPod | None:
 def _is_being_cleaned_up(pod: WorkloadPod) -> bool:
     """Whether the kubelet is still removing what the pod leaves on the node, such as its volumes.
 
-    Afterwards it sets the grace period to 0, and only a finalizer keeps the pod. No drain waits for that (INT-6).
+    After the cleanup, the kubelet sets the pod's grace period to 0. From then on only a finalizer can keep the pod, and
+    a drain does not wait for finalizers (INT-6).
     """
     return pod.metadata.deletion_timestamp is not None and pod.metadata.deletion_grace_period_seconds != 0
 

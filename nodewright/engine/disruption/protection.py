@@ -1,4 +1,4 @@
-"""Pods that an annotation protects, and how long protected pods have deferred a node (WRK-3, WRK-4)."""
+"""Finds the pods that are protected by annotation, and reads since when a node has been deferred (WRK-3, WRK-4)."""
 
 from collections.abc import Iterable
 

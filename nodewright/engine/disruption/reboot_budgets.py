@@ -1,7 +1,7 @@
-"""The PodDisruptionBudgets of pods that a drain leaves on the node, and that a reboot takes down (SAF-12).
+"""Checks the PodDisruptionBudgets of pods that are not evicted, but that a reboot would take down (SAF-12).
 
-No eviction uses up these budgets, so the operator counts: a pod on a node whose reboot has begun is already lost, even
-while it still reads Ready.
+These pods are never evicted, so the API server does not enforce their budgets and the operator does the counting. A pod
+counts as down as soon as its node's reboot has begun, even if the pod is still reported as Ready.
 """
 
 from collections.abc import Collection, Iterable
@@ -35,7 +35,10 @@ def reboot_is_in_progress(node: Node, job: Job) -> bool:
 
 
 def staying_pods(pods: Iterable[WorkloadPod], config: DrainConfig, namespace: str) -> list[WorkloadPod]:
-    """The pods whose budgets are checked. Like the eviction API, this leaves out pending and terminating pods."""
+    """Return the pods that stay on the node and whose PodDisruptionBudgets must allow the reboot.
+
+    Like the eviction API, this leaves out pending and terminating pods.
+    """
     return [
         pod
         for pod in pods
@@ -46,7 +49,7 @@ def staying_pods(pods: Iterable[WorkloadPod], config: DrainConfig, namespace: st
 
 
 def held_by_budgets(node: str, staying: Collection[WorkloadPod], inputs: RebootInputs) -> list[BlockingPod] | None:
-    """The staying pods whose budgets do not allow the node's reboot now; None until the budgets are known."""
+    """Return the pods in `staying` whose PodDisruptionBudgets forbid a reboot now, or None until those are read."""
     views = inputs.budgets(node, staying) if staying else ()
     if not views:
         return None if views is None else []
@@ -76,8 +79,8 @@ def _message(view: BudgetView) -> str:
 def _allowance(view: BudgetView, rebooting: Iterable[str]) -> int:
     """How many more of the budget's pods may go down.
 
-    The status lags behind the pods: a pod that has just stopped being Ready is still part of `disruptionsAllowed`. So
-    the pods are counted too, and the lower number applies.
+    The budget's status lags behind the pods: `disruptionsAllowed` still includes a pod that has just stopped being
+    Ready. This function therefore counts the healthy pods too, and uses the lower number.
     """
     budget, status = view.budget, view.budget.status
     if status.observed_generation < budget.metadata.generation:
@@ -87,7 +90,10 @@ def _allowance(view: BudgetView, rebooting: Iterable[str]) -> int:
 
 
 def _needs_allowance(pod: WorkloadPod, view: BudgetView) -> bool:
-    """False for a pod that is not Ready and that the eviction API would evict without using up the budget."""
+    """Whether taking the pod down counts against the PodDisruptionBudget.
+
+    It does not if the pod is not Ready and the eviction API would evict it regardless of `disruptionsAllowed`.
+    """
     status = view.budget.status
     is_free = view.budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
     return pod.ready or not (is_free or status.current_healthy >= status.desired_healthy > 0)

@@ -1,8 +1,8 @@
 """Keeps workloads off a node until every NodeWright with `runtimeRequired` is complete there (RTR-1 to RTR-4).
 
 Changes to the taint are added to the node's regular patch. The taint is therefore in place before any other work on a
-new node, and is removed by the write that completes the node. The functions are pure. They read the node state of other
-NodeWrights, and read their Jobs only to replace one taint with another.
+new node, and is removed by the write that completes the node. The functions are pure. They judge other NodeWrights by
+their node state, and look at Jobs only before they replace one taint with another.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -25,7 +25,10 @@ from nodewright.workloads.tolerations import LEGACY_RUNTIME_REQUIRED
 
 _MARK = "true"
 _STARTED = "started"
-"""The mark's value once a stage has started or the operator has removed the taint. It is not added again (RTR-2)."""
+"""The value of the auto-taint annotation once a stage has started or the operator has removed the taint.
+
+With this value, the node is not tainted as a new node again (RTR-2).
+"""
 Holder = tuple[CR, NodeWrightSpec]
 Complete = Callable[[CR, NodeWrightSpec, Node], bool]
 
@@ -66,7 +69,7 @@ class RuntimeRequired:
 
     @property
     def read(self) -> tuple[tuple[tuple[str, NodeWrightSpec], ...], ...]:
-        """The inputs from other NodeWrights. For the same node, equal inputs give an equal result."""
+        """A cache key with the inputs from all NodeWrights. While it is equal, a node gets the same result."""
         return tuple(tuple((cr.name, spec) for cr, spec in some) for some in (self.holders, self.disabled))
 
     def applied(self, plan: NodePlan, facts: NodeFacts) -> NodePlan:
@@ -85,9 +88,10 @@ class RuntimeRequired:
         return self.let_go(plan)
 
     def _exchanged(self, plan: NodePlan, former: tuple[Taint, ...]) -> NodePlan:
-        """Return the plan with the configured taint replacing those that the operator added under an earlier setting.
+        """Return the plan with outdated runtime-required taints replaced by the taint that is configured now.
 
-        Stage pods do not tolerate the earlier taints, and nothing else would ever remove them.
+        The operator added the outdated taints before its taint setting changed. Stage pods do not tolerate them, and
+        nothing else would ever remove them.
         """
         marks = [keys.auto_taint_key(taint.key) for taint in former]
         kept = plan.node.metadata.annotations[marks[0]]
@@ -97,8 +101,8 @@ class RuntimeRequired:
     def _would_end_stages(self, facts: NodeFacts) -> bool:
         """Whether replacing the taint now would evict stage pods.
 
-        Existing Jobs of any NodeWright tolerate only the earlier taint, so NoExecute would end their pods and every
-        retry. The NodeWright whose Job ends last replaces the taint.
+        Existing Jobs of any NodeWright tolerate only the outdated taint, so a new NoExecute taint would evict their
+        pods and every retry. The NodeWright whose Job ends last replaces the taint.
         """
         if self.taint.effect != NO_EXECUTE:
             return False
@@ -115,7 +119,8 @@ class RuntimeRequired:
     def is_due_again(self, facts: NodeFacts) -> bool:
         """Whether a rebooted node must be tainted again until its host has been prepared (RTR-5).
 
-        False if there is nothing to run: another NodeWright would remove the taint, and this one would add it again.
+        False if this NodeWright has no package to install. Otherwise another NodeWright would remove the taint and this
+        NodeWright would add it back, endlessly.
         """
         own = any(
             cr.name == self.cr.name and spec.auto_taint_new_nodes and _runs_something(spec)
@@ -124,7 +129,10 @@ class RuntimeRequired:
         return facts.rebooted and own and not self._held(facts.node)
 
     def _noted(self, plan: NodePlan, node: Node) -> NodePlan:
-        """Record the start of the first stage in the write of its entry, because a reset erases node state (RTR-2)."""
+        """Record in the auto-taint annotation that the node's first stage has started (RTR-2).
+
+        Node state shows this too, and is written by the same patch, but a reset erases node state.
+        """
         begins = plan.patch is not None and any(
             key.startswith(keys.NODE_STATE_PREFIX) and value for key, value in plan.patch.annotations.items()
         )
@@ -140,11 +148,14 @@ class RuntimeRequired:
         }
 
     def only_taint(self, node: Node) -> NodePlan:
-        """Return a plan that only retries the taint on a node that was left out."""
+        """Return a plan that only adds the taint, for a new node on which the last attempt to add it failed."""
         return _changed(NodePlan(node), add_taint=self.taint, annotations={self.mark: _MARK})
 
     def released(self, plan: NodePlan) -> NodePlan:
-        """Return the node's plan for a NodeWright that is being deleted. The last holder removes the taint (RTR-1)."""
+        """Return the node's plan for a NodeWright that is being deleted.
+
+        The plan removes the taint if no other runtime-required NodeWright still needs it on the node (RTR-1).
+        """
         node, spec = plan.node, self.cr.spec
         if spec is None or not spec.runtime_required or not selects(spec, node):
             return self.let_go(plan)
@@ -155,7 +166,7 @@ class RuntimeRequired:
         return self._opened(plan, held) if held and done else plan
 
     def _opened(self, plan: NodePlan, held: tuple[Taint, ...]) -> NodePlan:
-        """Return the plan with the taint removed. The same write cordons the node if a holder asks for it (RTR-4)."""
+        """Return the plan with the taint removed, and with a cordon if `runtimeRequiredCordonAfter` is set (RTR-4)."""
         after = any(spec.runtime_required_cordon_after for _, spec in self._of(plan.node))
         marks: dict[str, str | None] = {keys.RUNTIME_REQUIRED_CORDON: _MARK} if after else {}
         if keys.NEW_NODE in plan.node.metadata.annotations:
@@ -168,17 +179,20 @@ class RuntimeRequired:
         return [(cr, spec) for cr, spec in self.holders if selects(spec, node)]
 
     def _held(self, node: Node) -> tuple[Taint, ...]:
-        """Return the configured taint and the old operator's, if present. The latter is never added (MIG-6)."""
+        """Return the configured taint and the legacy taint, if the node has them.
+
+        The operator removes the legacy taint but never adds it (MIG-6).
+        """
         return tuple(taint for taint in node.spec.taints if taint in (self.taint, self.legacy))
 
     def _former(self, node: Node) -> tuple[Taint, ...]:
-        """Return the taints that the operator added under an earlier setting."""
+        """Return the node's taints that the operator added before its taint setting changed."""
         return tuple(t for t in node.spec.taints if t not in (self.taint, self.legacy) and _is_marked(node, t))
 
     def is_new(self, node: Node) -> bool:
         """Whether the node was never touched and is selected by a NodeWright that taints new nodes (RTR-2).
 
-        A node that the old operator worked on is not new: its keys are about to be taken over (MIG-4).
+        A node that the legacy operator worked on is not new, because its annotations are about to be migrated (MIG-4).
         """
         return is_untouched(node) and self._is_to_be_tainted(node)
 
@@ -194,7 +208,10 @@ class RuntimeRequired:
         return wanted and not self._held(node) and node.metadata.deletion_timestamp is None
 
     def _is_done(self, node: Node, facts: NodeFacts) -> bool:
-        """Whether every holder is complete on the node: this one by its facts, the others by node state."""
+        """Whether every runtime-required NodeWright that selects the node is complete or soaking there.
+
+        This NodeWright is judged by `facts`, and the others by their node state.
+        """
         soaks = facts.awaits_health and facts.health is not None and facts.health.phase is Phase.SOAKING
         return all(
             facts.complete or soaks if cr.name == self.cr.name else self._lets_in(cr, spec, node)

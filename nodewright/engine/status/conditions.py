@@ -1,4 +1,4 @@
-"""Merges conditions for publishing (ROL-22, ROL-23a).
+"""Merges the conditions that apply now with those already in an object's status (ROL-22, ROL-23a).
 
 A transition time changes only when the condition's status does. A condition that was never true is absent.
 """
@@ -12,7 +12,7 @@ from nodewright.model.times import rfc3339
 
 NAMES_SHOWN = 10
 LONGEST_MESSAGE = 8 * 1024
-"""The limit of a message in bytes. The API server allows 32 KiB, but the rest of the status needs room too (CON-6)."""
+"""The maximum length of a message in bytes. The API server allows 32 KiB, but the whole status must fit (CON-6)."""
 OURS = frozenset({
     "Ready", "ApplyPackage", "PackageSkipped", "TaintNotTolerable", "NodesIgnored", "DeploymentPolicyNotFound",
     "Blocked", "DrainBlocked", "DeletionBlocked", "NodeStateMalformed", "ImagePullFailed", "StatusTruncated", "Stalled",
@@ -38,7 +38,8 @@ class Wanted:
 def merge(published: object, wanted: Iterable[Wanted], *, generation: int, now: float) -> list[dict[str, Any]]:
     """Return the conditions to publish, sorted by type.
 
-    These are the wanted ones, those that are no longer true (with reason `Resolved`), and those of other writers.
+    The result has the `wanted` conditions, the operator's conditions that are no longer true (with the reason
+    `Resolved`), and the conditions of other controllers.
     """
     before = {c["type"]: c for c in _readable(published)}
     after: dict[str, dict[str, Any]] = {}
@@ -55,7 +56,7 @@ def merge(published: object, wanted: Iterable[Wanted], *, generation: int, now: 
 
 
 def _kept(old: Mapping[str, Any], generation: int) -> dict[str, Any]:
-    """Return a condition of ours that stays false, with its message shortened in case another client wrote it."""
+    """Return one of the operator's conditions that stays False. Shorten its message, which anyone can edit."""
     message = old.get("message")
     short = {"message": shorten(message, LONGEST_MESSAGE)} if isinstance(message, str) else {}
     return {**old, **short, "observedGeneration": generation}

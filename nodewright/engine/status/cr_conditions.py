@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from nodewright.api.keys import IGNORE_LABEL
 from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.evidence import Verdict
@@ -104,8 +105,8 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
 def _skipped(result: PassResult) -> list[str]:
     """Return the packages that are marked for uninstall but were never on any node (CHG-10).
 
-    They are determined when the spec changes and then kept, because a package that really was uninstalled is on no node
-    either, and its Jobs show the difference only for a while.
+    The list is computed when the spec changes, and is then read back from the published condition. It cannot be
+    recomputed later: a package that was really uninstalled is also on no node, and its Jobs are eventually deleted.
     """
     if result.scope.deleting:
         return []
@@ -129,7 +130,10 @@ def _told_skipped(message: str) -> frozenset[str]:
 
 
 def _was_there(result: PassResult, name: str) -> bool:
-    """Whether a node had the package before this edit: one of its Jobs remains, or a node completed with it."""
+    """Whether any node had the package before the spec changed.
+
+    The evidence is a remaining Job of the package, or a node that completed while the package was in the spec.
+    """
     if any(
         (view.package or described(view.job).name) == name for item in result.facts.values() for view in item.jobs.own
     ):
@@ -141,7 +145,7 @@ def _was_there(result: PassResult, name: str) -> bool:
 def _uninstalled(result: PassResult) -> dict[str, list[str]]:
     """Return, by node, the packages that have work left and depend on an uninstalled package (CHG-8).
 
-    A running package may be unable to run again, and a failed one cannot be rerun.
+    Such a package is listed even if it is running or has failed, because it cannot run again without its dependency.
     """
     leaving = result.scope.uninstalls
     needs = {
@@ -164,7 +168,10 @@ def _uninstalled(result: PassResult) -> dict[str, list[str]]:
 
 
 def _running(result: PassResult) -> list[str]:
-    """Return the packages with a stage that is running or starts now, so the condition does not flap between stages."""
+    """Return the packages with a stage that is running or starts now.
+
+    Counting the stages that start now keeps the `ApplyPackage` condition from flapping between two stages.
+    """
     names = {
         p.name
         for value in result.facts.values()
@@ -195,7 +202,10 @@ def _tainted(result: PassResult, names: list[str]) -> str:
 
 
 def _stays_stopped(result: PassResult) -> bool:
-    """Whether a published stop remains. Without a usable policy, batch state stays as published (ROL-16)."""
+    """Whether `RolloutStopped` must stay True while the DeploymentPolicy is missing or invalid.
+
+    The batch state cannot be recomputed then, so the one in the status still applies (ROL-16).
+    """
     statuses = result.cr.published.get("compartmentStatuses")
     shown = (
         [s.get("batchState") for s in statuses.values() if isinstance(s, Mapping)]
@@ -257,9 +267,10 @@ def _stalled(result: PassResult, *, malformed: list[str], stopped: str) -> Wante
 
 
 def _budget_used_up(result: PassResult) -> str:
-    """Describe the failures that leave the other nodes no room in the budget; empty if there is room (SAF-3).
+    """Describe the failed nodes that have used up the budget, or return "" if there are none (SAF-3).
 
-    A node that is only tainted after its reboot stalls nothing: start-up taints go by themselves.
+    A node that is only tainted after its reboot does not stall the rollout, because start-up taints are removed
+    automatically.
     """
     if not result.outcomes.reasons[Code.BUDGET_USED_UP]:
         return ""
@@ -271,12 +282,20 @@ def _budget_used_up(result: PassResult) -> str:
     if not failed:
         return ""
     reasons = {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
-    budgets = "; ".join(sorted(reason.text for reason in reasons)[:NAMES_SHOWN])
-    return f"{_failed(result, failed)}; {budgets}; unblocks when {reasons.pop().release}"
+    first, *rest = (
+        *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
+        *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
+        "the rollout continues when such a node completes",
+        f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
+    )
+    return ". ".join([first, *(text[0].upper() + text[1:] for text in rest)])
 
 
 def _without_configmaps(result: PassResult) -> Wanted | None:
-    """Return `Stalled` for ConfigMaps whose names are taken (CON-16, CON-16a), or else for rejected ones (CHG-5a)."""
+    """Return `Stalled` if a ConfigMap cannot be written, otherwise None.
+
+    A name that another owner uses (CON-16, CON-16a) is reported before a rejection by the API server (CHG-5a).
+    """
     taken = _ways_out(result, Code.CONFIG_TAKEN)
     if taken:
         return Wanted("Stalled", taken, "ConfigMapTaken")
@@ -297,7 +316,12 @@ def _may_move(outcome: NodeOutcome) -> bool:
 
 
 def _failed(result: PassResult, names: list[str]) -> str:
-    """Describe the permanent failures on these nodes and their remedies.
+    """Describe the permanent failures on these nodes and their remedies."""
+    return "; ".join(f"{problem}; {remedy}" for problem, remedy in _failures(result, names))
+
+
+def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
+    """Return a description and a remedy for each kind of permanent failure on these nodes.
 
     A node may have several: health checks, stages, uninstalls and a drain timeout (INT-9).
     """
@@ -314,20 +338,19 @@ def _failed(result: PassResult, names: list[str]) -> str:
     texts = []
     if unhealthy:
         first = min(unhealthy)
-        texts.append(
-            f"{first_names(list(unhealthy), 'node')} failed the health checks "
-            f"({first}: {unhealthy[first].failure_text}); apply a fix, or use kubectl nodewright health retry or accept"
-        )
+        where = first_names(list(unhealthy), "node")
+        problem = f"{where} failed the health checks ({first}: {unhealthy[first].failure_text})"
+        texts.append((problem, "apply a fix, or use kubectl nodewright health retry or accept"))
     if stages:
         where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
-        texts.append(f"stages{where}; rerun the package, change it, or delete the failed Jobs")
+        texts.append((f"stages{where}", "rerun the package, change it, or delete the failed Jobs"))
     if uninstalls:
         where = f"{_whose(uninstalls)} failed permanently on {first_names(list(uninstalls), 'node')}"
-        texts.append(f"uninstalls{where}; delete the failed Jobs")
+        texts.append((f"uninstalls{where}", "delete the failed Jobs"))
     if late:
         where = first_names(late, "node")
-        texts.append(f"the drain exceeded drainConfig.timeout on {where}; remove the pods, or reset the node")
-    return "; ".join(texts)
+        texts.append((f"the drain exceeded drainConfig.timeout on {where}", "remove the pods, or reset the node"))
+    return texts
 
 
 def _whose(packages: Mapping[str, set[str]]) -> str:
@@ -336,7 +359,7 @@ def _whose(packages: Mapping[str, set[str]]) -> str:
 
 
 def _halted(result: PassResult) -> Wanted | None:
-    """Return `Stalled` if every node in progress, or else every waiting node, is stuck.
+    """Return `Stalled` if every node in progress is stuck. If no node is in progress, check the waiting nodes.
 
     A node is stuck if its kubelet has not responded for the stage timeout (JOB-15b), or if the API server has rejected
     its writes for a minute.

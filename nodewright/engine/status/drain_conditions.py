@@ -21,9 +21,10 @@ def drain_conditions(
     total: int,
     shown: Mapping[str, Any],
 ) -> Iterator[Wanted]:
-    """Yield `Blocked` for an uninstalled dependency or else protected pods, and `DrainBlocked` for blocked drains.
+    """Yield the conditions `Blocked` and `DrainBlocked`, if they apply.
 
-    `shown` is the published `Blocked`. After a restart it is repeated until the protected pods have been listed.
+    `Blocked` reports an uninstalled dependency or, if there is none, protected pods. `shown` is the `Blocked` condition
+    in the current status. After the operator restarts, `shown` is repeated until the protected pods have been listed.
     """
     if uninstalled:
         why = "; ".join(sorted(set(chain(*uninstalled.values())))[:_PODS_SHOWN])
@@ -40,7 +41,7 @@ def drain_conditions(
 def drain_lists(
     drains: Mapping[str, Drain], protected: Mapping[str, tuple[WorkloadPod, ...]]
 ) -> dict[str, Sequence[str]]:
-    """Return the nodes of both messages, to be logged when there are too many to list (INT-8, ROL-22)."""
+    """Return the nodes that `DrainBlocked` and `Blocked` are about, to log them if they are many (INT-8, ROL-22)."""
     return {"blocked draining": sorted(_blocked(drains)), "held by protected pods": sorted(protected)}
 
 
@@ -74,7 +75,7 @@ def _drain_blocked(blocked: Mapping[str, tuple[BlockingPod, ...]], total: int) -
 
 
 def _cause(pod: BlockingPod) -> str:
-    """After the timeout nothing is retried, so the cause is the timeout and not an earlier rejection (SAF-15)."""
+    """Return why the pod is still on the node. After a timeout, name the timeout first: retries have ended (SAF-15)."""
     return f"the drain timed out (drainConfig.timeout), {pod.message}" if pod.reason == TIMED_OUT else pod.message
 
 

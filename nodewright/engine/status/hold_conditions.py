@@ -9,7 +9,10 @@ from nodewright.engine.status.pass_result import PassResult
 
 
 def hold_conditions(result: PassResult) -> Iterator[Wanted]:
-    """Yield the constraints' conditions, except `Stalled`. Of each type but `Waiting`, the first one wins."""
+    """Yield the conditions that the constraints ask for, except `Stalled`, and at most one of each type.
+
+    For `Waiting`, this is the condition whose reason the most nodes show. For other types, it is the first one.
+    """
     waiting = [each for each in result.holds if each.type == "Waiting" and _held(result, each)]
     if waiting:
         yield _wanted(max(waiting, key=lambda each: _held(result, each)))

@@ -9,13 +9,13 @@ from nodewright.engine.status.conditions import Wanted, merge
 from nodewright.model.times import rfc3339
 
 MOST_DOMAINS: Final = 100
-"""The most open domains that the status lists."""
+"""The maximum number of domains in `status.openDomains`."""
 
 
 def maintenance_status(
     account: Account, published: Mapping[str, Any], *, generation: int, now: float
 ) -> dict[str, Any]:
-    """Every field of the status. None stands for one that is absent."""
+    """Return every field of the MaintenancePolicy's status. A value of None means that the field is absent."""
     policy = account.policy
     is_valid = policy.spec is not None
     change = policy.calendar.next_change(now) if is_valid else None

@@ -62,18 +62,18 @@ class PassResult:
     stage_warnings: tuple[StageWarning, ...]
     revision: str = ""
     holds: tuple[HoldCondition, ...] = ()
-    """The conditions of the constraints that hold nodes."""
+    """The conditions that the constraints ask for, to report why nodes wait."""
     foreign: tuple[Reason, ...] = ()
     """The node metadata ConfigMaps whose names are taken by another owner (CHG-13)."""
     untainted: Mapping[str, str] = field(default_factory=dict)
-    """New nodes that are left out because they cannot be tainted, with the API server's response (RTR-3)."""
+    """New nodes that are skipped because they cannot be tainted, with the API server's response (RTR-3)."""
     boot_ids: Mapping[str, str] = field(default_factory=dict)
     """The boot ID under which each node's work was done, if reboots are tracked (RTR-5)."""
     policy_obstacle: Reason | None = None
     """Why the DeploymentPolicy is unusable. Compartments then stay as published (ROL-16)."""
     drains: Mapping[str, Drain] = field(default_factory=dict)
     protected: Mapping[str, tuple[WorkloadPod, ...]] | None = field(default_factory=dict)
-    """Nodes with a drain ahead that protected pods hold, or would hold (INT-4); None until these pods are known."""
+    """The protected pods that block, or will block, each node's drain (INT-4). None until the pods are listed."""
     changes: Mapping[str, Change] = field(default_factory=dict)
     landed: tuple[Change, ...] = ()
     """Configuration changes that are pending, and those that this reconcile applies (CHG-1)."""
@@ -91,6 +91,6 @@ def buckets(result: PassResult) -> dict[str, list[str]]:
 
 
 def long_lists(result: PassResult) -> dict[str, tuple[str, ...]]:
-    """The lists of nodes that are too long for the messages of `Ready` (ROL-22) and of drains (INT-8)."""
+    """Return the lists of nodes that are too long to show in `Ready` (ROL-22) or in a drain condition (INT-8)."""
     lists = {**buckets(result), **drain_lists(result.drains, result.protected or {})}
     return {about: tuple(names) for about, names in lists.items() if len(names) > NAMES_SHOWN}

@@ -29,7 +29,10 @@ from nodewright.model.reason import Code
 def cr_status(
     seen: Collection[Status], *, mode: Mode, barrier: bool, policy_missing: bool = False, invalid: bool = False
 ) -> Status:
-    """Return the overall Status: complete, else paused or disabled, else the most significant node Status (ROL-21).
+    """Return the Status of the NodeWright, given the Status of its nodes (ROL-21).
+
+    The result is `complete` if all nodes are complete. Otherwise it is `paused` or `disabled` if the NodeWright is, and
+    else the most significant Status among the nodes.
 
     An unreadable spec or a missing policy gives `blocked`, even if all nodes are complete.
     """
@@ -90,7 +93,7 @@ def least_status(result: PassResult) -> dict[str, Any]:
 def _within(
     fields: dict[str, Any], result: PassResult, wanted: list[Wanted], complete: set[str], unbuilt: str
 ) -> dict[str, Any]:
-    """The fields with conditions, below `MAX_BYTES` together (CON-6)."""
+    """Add the conditions to `fields`, and drop parts of the status until it fits in `MAX_BYTES` (CON-6)."""
     fields["conditions"] = _conditions(result, wanted)
     truncated = _truncate(fields, complete)
     if _size(fields) > MAX_BYTES:
@@ -147,9 +150,10 @@ def _fields(result: PassResult) -> dict[str, Any]:
 
 
 def _picks(result: PassResult, outcomes: Iterable[tuple[str, NodeOutcome]]) -> dict[str, Pick]:
-    """Return the picks that are not completed, as planned.
+    """Return the `Pick` that each incomplete node will have after this reconcile.
 
-    For a node that cannot be written (ROL-20a) the stored pick is used, since a new one has a new time on each attempt.
+    For a node that cannot be updated (ROL-20a), return its stored pick. A planned pick would have a new time on each
+    attempt, so the status would keep changing.
     """
     picks, unwritten = dict[str, Pick](), Code.WRITE_FAILED
     for name, outcome in outcomes:
@@ -162,7 +166,10 @@ def _picks(result: PassResult, outcomes: Iterable[tuple[str, NodeOutcome]]) -> d
 
 
 def _config_updates(result: PassResult) -> dict[str, list[str]]:
-    """Return, by package, the changed keys that some node has yet to apply (CHG-2). Held changes are not listed."""
+    """Return, by package, the changed `configMap` keys that some node has yet to apply (CHG-2).
+
+    A change is not listed while the operator still postpones writing it to the ConfigMap.
+    """
     keys: dict[str, set[str]] = {}
     packages = result.scope.spec.packages
     for outcome in result.outcomes.values():
@@ -197,7 +204,7 @@ def _compartment(result: CompartmentResult, outcomes: Mapping[str, NodeOutcome])
 
 
 def _truncate(fields: dict[str, Any], complete: set[str]) -> list[str]:
-    """Leave out parts in the order of CON-6 until the rest is small enough; returns what was left out."""
+    """Drop parts of the status, in the order of CON-6, until it is small enough. Return what was dropped."""
     left_out: list[str] = []
     steps: tuple[tuple[str, tuple[str, ...], bool], ...] = (
         ("nodeState of complete nodes", ("nodeState",), True),

@@ -8,7 +8,7 @@ from nodewright.engine.status.pass_result import PassResult
 
 
 def uninstall_conditions(result: PassResult) -> Iterable[Wanted]:
-    """Yield the conditions that hold now.
+    """Yield `UninstallInProgress` and `UninstallFailed`, if they apply.
 
     `UninstallInProgress` covers nodes that wait for their batch and nodes where the uninstall failed. A script that
     waits for it to become False must not continue while a host still has the package.

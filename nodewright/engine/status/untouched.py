@@ -1,7 +1,10 @@
-"""Plans a NodeWright whose nodes have not been taken over yet: it reports why, and writes no node (MIG-3, MIG-4).
+"""Plans a NodeWright whose nodes still belong to the legacy operator (MIG-3, MIG-4).
 
-Its packages' ConfigMaps are maintained while it mirrors its Skyhook. The old operator's entries do not record which
-configuration they ran with, so only these ConfigMaps can reveal a later change, even one before the takeover (CHG-1).
+The plan reports why the NodeWright waits, and changes no node.
+
+While the NodeWright mirrors a Skyhook, the ConfigMaps of its packages are kept up to date. The legacy operator does not
+record which configuration a package ran with. Only these ConfigMaps can therefore show that the configuration has
+changed, even if it changes before the takeover (CHG-1).
 """
 
 from collections.abc import Iterator

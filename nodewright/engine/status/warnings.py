@@ -22,7 +22,7 @@ Reported = set[Key]
 
 
 def announce(reported: Reported, result: PassResult) -> tuple[Event, ...]:
-    """Return the events that were emitted neither in the last reconcile nor before this operator started."""
+    """Return the events to emit now: those whose cause is new and was not reported before the operator restarted."""
     active = active_warnings(result)
     recall(reported, result, active)
     return fresh(reported, active)
@@ -44,7 +44,7 @@ def _is_shown(result: PassResult, key: Key, event: Event) -> bool:
 
 
 def active_warnings(result: PassResult) -> dict[Key, Event]:
-    """Every Warning whose cause lasts."""
+    """Return an event for every cause that exists now, whether or not the event was already emitted."""
     refused = {name: result.outcomes[name] for name in sorted(result.outcomes.refused)}
     return {
         **stage_warning_events(result.stage_warnings),
@@ -61,7 +61,10 @@ def active_warnings(result: PassResult) -> dict[Key, Event]:
 
 
 def fresh(reported: Reported, active: Mapping[Key, Event]) -> tuple[Event, ...]:
-    """Return the active events that are not in `reported`, and update it. An event whose cause returns is repeated."""
+    """Return the `active` events that are not in `reported`, then set `reported` to the active events.
+
+    An event is therefore emitted again if its cause goes away and comes back.
+    """
     new = tuple(event for key, event in active.items() if key not in reported)
     reported.clear()
     reported.update(active)
@@ -80,7 +83,7 @@ def stage_warning_events(stage_warnings: Iterable[StageWarning]) -> dict[Key, Ev
 
 
 def _held_nodes(result: PassResult) -> dict[Key, Event]:
-    """One Warning on the CR while protected pods hold a node, and one on each node that they hold (INT-4)."""
+    """Return Warnings for drains that protected pods block: one on the NodeWright, and one on each node (INT-4)."""
     active: dict[Key, Event] = {}
     if result.protected:
         note = f"protected pods block the drain of {first_names(list(result.protected), 'node')}"
@@ -96,8 +99,8 @@ def _held_nodes(result: PassResult) -> dict[Key, Event]:
 def _late_drains(result: PassResult) -> dict[Key, Event]:
     """Return a Warning on the node and the NodeWright for each drain that exceeded `drainConfig.timeout` (INT-9).
 
-    Other work on the node makes no difference. A node that is already `erroring` has been reported, possibly before a
-    restart.
+    The Warning is emitted even if other work is in progress on the node. A node that is already `erroring` is skipped,
+    because its Warning was emitted when it failed, possibly before the operator restarted.
     """
     active: dict[Key, Event] = {}
     code, late = Code.DRAIN_TIMEOUT.value, Phase.TIMED_OUT
@@ -112,12 +115,12 @@ def _late_drains(result: PassResult) -> dict[Key, Event]:
 
 
 def config_held(result: PassResult) -> dict[str, int]:
-    """By package, how many changed keys of its configMap are held back (CHG-1)."""
+    """Return, by package, how many changed `configMap` keys are waiting to be applied (CHG-1)."""
     return {name: len(change.keys) for name, change in result.changes.items() if not change.open}
 
 
 def _changes(result: PassResult) -> dict[Key, Event]:
-    """Return one event when a configuration change is held, and one when it is applied (CHG-1)."""
+    """Return one event when a configuration change has to wait, and one when it is applied (CHG-1)."""
     active: dict[Key, Event] = {}
     for name, change in result.changes.items():
         keys = change.named
@@ -134,7 +137,10 @@ def _changes(result: PassResult) -> dict[Key, Event]:
 
 
 def _removed_compartments(result: PassResult) -> dict[Key, Event]:
-    """Return a Warning for each started compartment that left the policy. Its progress and stop are lost (ROL-12)."""
+    """Return a Warning for each compartment that was removed from the DeploymentPolicy after it had started.
+
+    Its batch state is lost, including whether it had stopped after failures (ROL-12).
+    """
     published = result.cr.published.get("compartmentStatuses")
     if result.policy_obstacle is not None or result.scope.deleting or not isinstance(published, Mapping):
         return {}
@@ -151,7 +157,7 @@ def _removed_compartments(result: PassResult) -> dict[Key, Event]:
 
 
 def _urgent(result: PassResult) -> dict[Key, Event]:
-    """A Warning while the NodeWright's annotation lifts windows and freezes (WIN-6)."""
+    """Return a Warning while the NodeWright's urgent annotation overrides windows and freezes (WIN-6)."""
     if result.mode is not Mode.RUN or urgent_until(result.cr, result.now) is None:
         return {}
     until = shorten(result.cr.meta.annotations[URGENT_UNTIL])

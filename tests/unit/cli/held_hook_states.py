@@ -20,7 +20,7 @@ def asked(hook, script, *names: str) -> Hooked:
     return world
 
 
-@state("HookDenied", "hook ticket denied the node: in use; try later", "the hook allows it", STATUS)
+@state("HookDenied", "hook ticket denied the node: in use; try later", "the hook allows the node", STATUS)
 def a_hook_denies_it() -> Shown:
     """HOK-7"""
     return asked(TICKET, {"n1": DENY})

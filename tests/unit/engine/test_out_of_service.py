@@ -43,7 +43,12 @@ def test_a_package_that_fails_everywhere_takes_only_the_budget(stage, budget):
     assert len(touched(world)) == sum(node.spec.unschedulable for node in world.nodes.values()) == budget
     assert sorted(world.statuses().values()) == ["erroring"] * budget + ["waiting"] * (10 - budget)
     assert (stalled(world)["reason"], world.batch()["failedNodes"]) == ("StageFailed", budget)
-    for words in (f"budget of {budget} is used up", "(n1", "ignore=true", "fixed version", "deleted"):
+    for words in (
+        ". To recover, rerun the package, change it, or delete the failed Jobs. ",
+        f"The budget of {budget} is used up",
+        "(n1",
+        "ignore=true, deselect it, or delete it",
+    ):
         assert words in stalled(world)["message"]
 
 
