@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-NEXT_PASS: Final = "the operator reconciles again"
+NEXT_PASS: Final = "the operator finishes this step by itself (no action is needed)"
 """The "Unblocks when" text for a wait that ends by itself once the operator's writes are stored."""
 
 

@@ -1,8 +1,8 @@
-"""Decides a compartment's batch: which nodes continue, which are added, and its evaluation (ROL-5, ROL-10 to ROL-14).
+"""Decides which nodes continue in a compartment's batch, which nodes join it, and whether it succeeded.
 
-The picks on the nodes are the source of truth, and they correct `batchState` in the status. Each reconcile recomputes
-the batch, so a crash between two writes leads to the same decision. `decisions` calls `begin` and `finish` once per
-compartment.
+Each node's `Pick` annotation records its batch. These annotations are the source of truth, and override `batchState` in
+the status. Each reconcile recomputes the batch, so a crash between two writes leads to the same decision. The module
+`decisions` calls `begin` and `finish` once per compartment. See ROL-5 and ROL-10 to ROL-14.
 """
 
 import heapq
@@ -28,13 +28,13 @@ from nodewright.model.reason import NEXT_PASS, Code, Reason
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """What all compartments of a CR share in one reconcile.
+    """The inputs that all compartments of a NodeWright share in one reconcile.
 
-    - `hold` blocks new picks, and nodes that had an outcome from continuing.
-    - `frozen` does the same until a reset of the batch state is stored (ROL-15), and also leaves existing picks
-      unchanged.
-    - `most_picks` limits the picks per reconcile where there are no batches.
-    - `left` counts, by compartment, deselected nodes in progress. Each keeps its slot until it is released.
+    - `hold` is the reason why no node may join a batch or resume after a failure, if there is one.
+    - `frozen` is True until a reset of the batch state is stored (ROL-15). No node joins or resumes meanwhile, and
+      nodes in progress keep their `Pick` unchanged.
+    - `most_picks` limits how many nodes one reconcile selects in a compartment without batches.
+    - `left` counts, by compartment, the deselected nodes in progress. They count against the budget until cleaned up.
     - `new` are the nodes that have never served workloads (SAF-3a).
     """
 
@@ -50,16 +50,17 @@ class Round:
     admission: "Admitting | None" = None
 
     def rolls(self, compartment: Compartment) -> bool:
-        """Whether the compartment refills each free slot immediately."""
+        """Whether the compartment starts another node as soon as one finishes, without waiting for the batch."""
         return self.rolling and compartment.strategy is None and not compartment.unlimited
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A compartment's decisions and batch state. `urgent` means that the state must be stored before the next pick.
+    """A compartment's decisions and batch state.
 
-    `shared` is the decision for a cohort's nodes that have none in `decisions`. The new picks of the nodes in `picked`
-    have no order number yet, because numbers are unique across compartments (ROL-14).
+    `urgent` means that the batch state must be stored before another node is selected. `shared` has the decision for
+    those nodes of each `Cohort` that are not in `decisions`. `picked` names the newly selected nodes. They have no
+    order number yet, because order numbers are assigned across all compartments (ROL-14).
     """
 
     decisions: Mapping[str, Decision]
@@ -71,10 +72,10 @@ class Result:
 
 
 class Admitting(Protocol):
-    """Admission to a batch by the MaintenancePolicies (`engine/budgets`)."""
+    """The interface through which MaintenancePolicies decide which nodes may join a batch (`engine/budgets`)."""
 
     def admit(self, node: NodeFacts) -> Reason | None:
-        """Admit a node that resumes, or return why it has to wait."""
+        """Let a node resume its work if its MaintenancePolicies allow it, or return why it must wait."""
 
     def fill(self, batches: Mapping[str, "Batch"]) -> None:
         """Select the nodes for the batches of all compartments."""
@@ -106,11 +107,12 @@ def begin(
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
 ) -> "Batch":
-    """Return the batch of one compartment, decided for all nodes except the candidates.
+    """Return the `Batch` of one compartment, with a decision for each node that is already part of it.
 
-    `state` is the published state, corrected by the picks. `turns` are the nodes that wait for their turn, and `busy`
-    those with writes in progress. `refused` are the nodes whose last write failed. They come last, so that they do not
-    block the others in every reconcile (LIF-4).
+    The candidates, which could join the batch, are decided afterwards. `state` is the batch state from the status,
+    corrected by each node's `Pick`. `turns` maps the nodes that must wait to their reasons. `busy` has the nodes with
+    writes in progress. `refused` has the nodes whose last write failed. Those come last, so that they do not block the
+    other nodes in every reconcile (LIF-4).
     """
     population = sum(len(cohort.nodes) for cohort in cohorts)
     if state.should_stop and not _can_stop(compartment):
@@ -147,14 +149,16 @@ def _can_stop(compartment: Compartment) -> bool:
 _DONE = Decision(Role.DONE)
 _ACTIVE = Decision(Role.ACTIVE)
 _LATER = Decision(
-    Role.DEFERRED, None, Reason(Code.EVALUATION, "waiting for the newly selected nodes to be updated", NEXT_PASS)
+    Role.DEFERRED,
+    None,
+    Reason(Code.EVALUATION, "waiting for the operator to start the nodes that it has just selected", NEXT_PASS),
 )
 _NO_NUMBER = 0
-_RECORDING = Reason(Code.EVALUATION, "the outcome of the batch is being recorded", NEXT_PASS)
+_RECORDING = Reason(Code.EVALUATION, "the operator is recording the results of the batch", NEXT_PASS)
 
 
 class Batch:
-    """A batch that a reconcile fills up to its size: nodes in progress, then resuming nodes, then new picks."""
+    """A batch that one reconcile fills: first with nodes in progress, then resuming nodes, then candidates."""
 
     def __init__(
         self,
@@ -191,7 +195,7 @@ class Batch:
         self._gate = common.hold or (_RECORDING if evaluated or common.frozen else None)
 
     def work_on(self, cohorts: Sequence[Cohort]) -> None:
-        """Let the nodes in progress continue, unless a predecessor holds them again (ROL-17)."""
+        """Let the nodes in progress continue, except those that must now wait, as for another NodeWright (ROL-17)."""
         self._decide(cohorts, _ACTIVE, out_of_turn=Role.FINISHING)
         # A pick does not wait for the list of the node's pods, so it may learn later that the node is new.
         for node in self.among(cohorts, self._common.new):
@@ -199,7 +203,10 @@ class Batch:
                 self.decisions[node.name] = Decision(Role.ACTIVE, msgspec.structs.replace(node.pick, new=True))
 
     def take_in(self, node: NodeFacts) -> None:
-        """Add a node in progress that has no pick of this rollout. It comes before any other (ROL-13, ROL-15)."""
+        """Add a node that is already in progress, but was not selected for a batch of this rollout.
+
+        Such a node takes precedence over all others (ROL-13, ROL-15).
+        """
         if self._common.frozen:
             # A new order number must wait until its rollout is stored. A node that has one continues with it.
             self.decisions[node.name] = (
@@ -211,9 +218,10 @@ class Batch:
         self.decisions[node.name] = Decision(Role.ACTIVE if reason is None else Role.FINISHING, pick, reason)
 
     def go_on(self, node: NodeFacts, ending: int) -> None:
-        """Resume a node that had an outcome and has work again, even in a stopped compartment (ROL-10a).
+        """Resume a node that had failed or was blocked and can now continue, even in a stopped compartment (ROL-10a).
 
-        It waits until there is room. `ending` nodes still occupy a place.
+        The node waits while the batch is full. `ending` is the number of nodes that have just finished but still count
+        against the batch size.
         """
         reason = self._gate or self._turns.get(node.name) or self._full(ending)
         is_new = node.may_be_new and node.pick is not None and node.pick.new
@@ -244,7 +252,10 @@ class Batch:
         return _RECORDING if waits_for_outcomes else None
 
     def pick(self) -> None:
-        """Add candidates by preference while the batch has room (ROL-13a). For MaintenancePolicies, see `Admitting`."""
+        """Add candidates in starting order until the batch is full (ROL-13a).
+
+        If MaintenancePolicies apply, `Admitting.fill` selects the nodes instead.
+        """
         for node in self._admitted(self.members.candidates, self.refused) if self.shut is None else ():
             if self._full() or self._has_picked_enough():
                 break
@@ -258,7 +269,7 @@ class Batch:
         self.slots += 1
 
     def finish(self) -> Result:
-        """Decide the remaining nodes, once all picks are made."""
+        """Decide the remaining nodes. Call this after all nodes for the batch have been selected."""
         members, turns = self.members, self._turns
         closed = self.shut or self._full() or self._used_up()
         waits = _LATER if closed is None else Decision(Role.WAITING, None, closed)
@@ -273,13 +284,13 @@ class Batch:
 
     @property
     def waits_only_for_its_nodes(self) -> bool:
-        """Whether the batch is open, or opens once its nodes have finished and are recorded."""
+        """Whether the batch accepts new nodes now, or will once its nodes finish and their results are stored."""
         reason = self.shut or self._used_up()
         return self._common.hold is None and (reason is None or reason.code in (Code.BATCH_FULL, Code.EVALUATION))
 
     @property
     def largest_domain(self) -> int:
-        """How many nodes a batch may grow to for a `together` domain (BUD-6)."""
+        """The largest size to which the batch may grow, so that a `together` domain fits into it (BUD-6)."""
         return sys.maxsize if self._compartment.unlimited else max(self._size, self._compartment.ceiling)
 
     @property
@@ -289,13 +300,16 @@ class Batch:
 
     @property
     def places(self) -> int | None:
-        """How many nodes an empty batch takes; None where nothing is batched."""
+        """How many nodes an empty batch accepts, or None if the compartment does not use batches."""
         if self._compartment.unlimited:
             return None
         return self._size if self._compartment.strategy is not None else max(0, self._size - self.down)
 
     def rejects(self, nodes: Sequence[NodeFacts], *, whole: bool = False) -> Reason | None:
-        """Return why the batch cannot take one candidate now, or with `whole`, all of these nodes of a domain."""
+        """Return why the batch cannot accept the candidate `nodes[0]` now, or None if it can.
+
+        With `whole`, `nodes` belong to one `together` domain, and the batch must accept all of them.
+        """
         if reason := self.shut or self._full() or (_LATER.reason if self._has_picked_enough() else None):
             return reason
         if not whole:
@@ -311,11 +325,14 @@ class Batch:
         return budget_used_up(self._compartment.name, self.largest_domain, self.out_of_service.values())
 
     def takes_rest_of_domain(self) -> bool:
-        """Whether the batch in progress can take one more node of a partly claimed domain (BUD-7)."""
+        """Whether the running batch can accept one more node of a `together` domain that has partly started (BUD-7)."""
         return self._gate is None and not self.state.should_stop and self.slots + self.down < self.largest_domain
 
     def _with_denied(self, waits: Decision) -> Decision:
-        """Decide the `denied` candidates. The most frequent decision is returned instead, for the cohorts to share."""
+        """Decide the candidates in `denied`, which wait for a reason of their own.
+
+        To save work, the most frequent decision is not stored for each node. It is returned, for all to share.
+        """
         groups: dict[Reason, list[Sequence[NodeFacts]]] = {}
         for nodes, reason in self.denied:
             if reason is not _LATER.reason:
@@ -330,17 +347,20 @@ class Batch:
         return most
 
     def _admitted(self, candidates: Sequence[Cohort], last: Collection[str]) -> Iterator[NodeFacts]:
-        """Yield candidates while the budget has room, then the exempt: out of service, or new (SAF-3, SAF-3a)."""
+        """Yield candidates until the budget is used up, then those that are out of service or new.
+
+        Nodes of these two kinds may start even when the budget is used up (SAF-3, SAF-3a).
+        """
         yield from takewhile(lambda _: self._used_up() is None, self._due(candidates, last))
         yield from self.among(candidates, self._common.new | self.out_of_service.keys())
 
     def among(self, cohorts: Sequence[Cohort], names: AbstractSet[str]) -> list[NodeFacts]:
-        """Return the named nodes of the cohorts whose turn it is, by preference."""
+        """Return the nodes of `cohorts` that are in `names` and that nothing blocks, in starting order."""
         found = (each.nodes[name] for each in cohorts for name in each.nodes.keys() & names if name not in self._turns)
         return sorted(found, key=PREFERENCE)
 
     def _due(self, candidates: Sequence[Cohort], last: Collection[str]) -> Iterator[NodeFacts]:
-        """Yield the nodes whose turn it is, lazily and in order of preference. Those in `last` come last."""
+        """Lazily yield the candidates that nothing blocks, in starting order. Nodes named in `last` come last."""
         late: list[NodeFacts] = []
         for node in heapq.merge(*(each.ranked for each in candidates), key=PREFERENCE):
             if node.name in self._turns:
@@ -352,14 +372,14 @@ class Batch:
         yield from late
 
     def _has_picked_enough(self) -> bool:
-        """Whether this reconcile has reached `most_picks`.
+        """Whether this reconcile has already selected `most_picks` nodes.
 
-        A batch is exempt, because it is filled as a whole (ROL-10).
+        The limit applies only without batches, because a batch must be filled in one reconcile (ROL-10).
         """
         return self._compartment.unlimited and len(self.picked) >= self._common.most_picks
 
     def _decide(self, cohorts: Sequence[Cohort], decision: Decision, *, out_of_turn: Role) -> None:
-        """Give the decision to all these nodes, except those that wait for their turn."""
+        """Give `decision` to every node of `cohorts`. A node that must wait gets the role `out_of_turn` instead."""
         self.shared |= dict.fromkeys(cohorts, decision)
         if turns := self._turns:
             held = (name for cohort in cohorts for name in turns.keys() & cohort.nodes.keys())
@@ -381,7 +401,10 @@ class Batch:
         )
 
     def _raised(self) -> int:
-        """Return the batch number, incremented by the first pick or resumed node after an evaluation (ROL-11)."""
+        """Return the batch number for a node that joins or resumes.
+
+        If the current batch has already been evaluated, this begins the next batch (ROL-11).
+        """
         if self.state.evaluated:
             raised = after(self.state.current_batch)
             self.state = replace(self.state, current_batch=raised, evaluated=False)
@@ -391,7 +414,7 @@ class Batch:
         return None if self._compartment.unlimited or self.slots + more < self._size else self._too_full()
 
     def _used_up(self, more: int = 0) -> Reason | None:
-        """Why the nodes that are out of service leave no room for one more (SAF-1, SAF-2)."""
+        """Return why no further node may start because out-of-service nodes use the budget, or None (SAF-1, SAF-2)."""
         compartment, down = self._compartment, len(self.out_of_service)
         if not down or compartment.unlimited or _can_stop(compartment):
             return None
@@ -418,8 +441,8 @@ def _size(
 ) -> int:
     """Return the size of the current batch, or of the next one if this one was evaluated (ROL-7, ROL-8).
 
-    The size is recomputed from the last evaluation and the outcomes of the nodes outside the batch, because the picks
-    may be stored before the status has the batch (LIF-2).
+    The size is recomputed from the last evaluation and from the results of the nodes outside the batch. It cannot be
+    read from the status, because a batch may be recorded on its nodes before it appears there (LIF-2).
     """
     if compartment.strategy is None:
         return population if compartment.unlimited else compartment.ceiling
@@ -435,7 +458,10 @@ def _size(
 def _evaluate(
     compartment: Compartment, state: BatchState, members: Members, *, size: int, population: int
 ) -> BatchState | None:
-    """Return the state after the evaluation, or None unless all outcomes are stored and no slot is held (ROL-11)."""
+    """Evaluate a finished batch, and return the new batch state (ROL-11).
+
+    Return None if the batch was already evaluated, has a node in progress, or has a result that is not stored yet.
+    """
     if compartment.unlimited:
         return None  # nothing is batched (ROL-5)
     if state.evaluated or members.slots or members.undecided or not members.succeeded + members.failed:
@@ -452,10 +478,10 @@ def _evaluate(
 
 
 def _definite(node: NodeFacts, common: Round, compartment: str, batch: int) -> Decision:
-    """Decide for a node with a terminal outcome.
+    """Return the decision for a node that has completed, has failed or is blocked.
 
-    A node of an earlier rollout that ends now counts in this rollout's batch. One that had failed before does not
-    (ROL-15).
+    A node that started in a previous rollout and ends now counts in the current batch. A node that had already failed
+    before this rollout does not count (ROL-15).
     """
     if node.pick is None:
         return Decision(Role.DEFINITE)

@@ -1,4 +1,4 @@
-"""The arithmetic of batches: ceilings, sizes and scores (ROL-5, ROL-7 to ROL-9, ROL-11)."""
+"""Computes budgets, batch sizes and the success rate of a batch (ROL-5, ROL-7 to ROL-9, ROL-11)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -8,7 +8,7 @@ from nodewright.api.deployment_policy import ExponentialStrategy, FixedStrategy,
 from nodewright.model.pick import is_possible
 
 WITHOUT_STRATEGY = FixedStrategy()
-"""The limits of a compartment without a strategy (ROL-9, ROL-11); its sizes are its ceiling."""
+"""The default thresholds for a compartment without a strategy. Its budget sets its batch size (ROL-9, ROL-11)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ def read_batch_state(fields: object, *, population: int) -> BatchState:
 def ceiling(*, population: int, percent: int | None, count: int | None) -> int:
     """Return how many nodes a budget admits (ROL-5, ROL-7).
 
-    A percentage rounds down, to at least one if there are nodes.
+    A percentage is rounded down, but allows at least one node unless `population` is 0.
     """
     if percent is not None:
         return max(1, population * percent // 100) if population else 0
@@ -82,7 +82,10 @@ def progress(*, processed: int, total: int) -> int:
 
 
 def batch_size(strategy: FixedStrategy, state: BatchState, *, processed: int, total: int) -> int:
-    """Return the next batch's size (ROL-8), from 1 to the remaining nodes. `state` is that after the last batch."""
+    """Return the size of the next batch: at least 1, and at most the number of remaining nodes (ROL-8).
+
+    `state` is the batch state after the previous batch.
+    """
     last = min(state.last_batch_size, _largest(strategy, state, total))
     shrink = state.last_batch_failed and progress(processed=processed, total=total) < strategy.safety_limit
     if last and isinstance(strategy, LinearStrategy):
@@ -97,7 +100,7 @@ def batch_size(strategy: FixedStrategy, state: BatchState, *, processed: int, to
 def _largest(strategy: FixedStrategy, state: BatchState, total: int) -> int:
     """Return the largest size that this strategy could have given the last evaluated batch.
 
-    A larger stored size comes from an earlier strategy or from an edited status.
+    The stored size can be larger if the strategy was changed or the status was edited.
     """
     steps = state.current_batch - (1 if state.evaluated else 2)
     if steps < 0:
@@ -110,7 +113,7 @@ def _largest(strategy: FixedStrategy, state: BatchState, total: int) -> int:
 def evaluate(
     strategy: FixedStrategy, state: BatchState, *, succeeded: int, failed: int, size: int, processed: int, total: int
 ) -> BatchState:
-    """The batch state after its batch was evaluated (ROL-11); at least one of its nodes succeeded or failed."""
+    """Return the batch state after a finished batch (ROL-11). `succeeded + failed` must be at least 1."""
     score = succeeded * 100 // (succeeded + failed)
     lost = score < strategy.batch_threshold
     failures = state.consecutive_failures + 1 if lost else 0

@@ -1,7 +1,8 @@
 """Groups the selected nodes into cohorts: nodes that differ, for batching, only in name and order number.
 
-Most nodes of a large cluster are complete, waiting, or in the same batch. Batches decide once per cohort, and a node
-changes its cohort only when its facts change.
+Most nodes of a large cluster are complete, waiting, or in the same batch. To save time, the batch logic therefore makes
+one decision for each cohort instead of one for each node. A node moves to another cohort only when its `NodeFacts` or
+its writes in progress change.
 """
 
 from bisect import bisect_left, insort
@@ -27,43 +28,44 @@ class Traits(msgspec.Struct, frozen=True):
     matched: tuple[int, ...]
     """The indexes of the policy's compartments whose selector matches the node."""
     pick: Pick | None
-    """The pick on the node, without its order number, time and claim."""
+    """The node's stored `Pick`, without its order number, time and `Claim`."""
     outcome: Outcome | None
     involved: bool
     set_aside: bool
     at_work: bool
-    """It has an unfinished Job or the cordon of the CR."""
+    """The node has an unfinished Job, or the NodeWright has cordoned it."""
     may_start: bool
     busy: bool
-    """Writes of an earlier reconcile are in progress."""
+    """Writes to the node from a previous reconcile are still in progress."""
     coming: Pick | None
-    """The pick that a busy node will have, likewise without order number and time."""
+    """The `Pick` that the node will have once its writes are stored, without its order number and time."""
     out_of_service: bool = False
     may_be_new: bool = False
-    """It has work left, and only its pods can show whether it is new (SAF-3a)."""
+    """The node has work left and may be new. Only the list of its pods can confirm that it is new (SAF-3a)."""
 
 
 class Cohort(msgspec.Struct, frozen=True, eq=False):
-    """The nodes with the same traits, by name and unordered. A cohort is never empty."""
+    """A group of nodes with equal `Traits`, which batches treat alike. It is never empty; `nodes` is unordered."""
 
     traits: Traits
     nodes: dict[str, NodeFacts]
     orders: list[int]
-    """The order numbers of the picks as they will be, sorted."""
+    """The sorted order numbers that the nodes will have once their writes in progress are stored."""
     ranked: list[NodeFacts]
-    """The nodes by preference (ROL-13a), if they may start; else empty."""
+    """The nodes in the order in which they should start (ROL-13a). Empty if they may not start."""
 
     @property
     def highest_order(self) -> int:
-        """The highest order number of its picks, as they will be; only for a cohort that has picks."""
+        """The highest number in `orders`. Valid only if the nodes have been selected for a batch."""
         return self.orders[-1]
 
 
 class Cohorts:
-    """The cohorts of one CR, kept between reconciles.
+    """All selected nodes of one NodeWright, each in a `Cohort` of similar nodes. Kept between reconciles.
 
-    A caller that modifies the last mapping of facts in place must add the node to `renewed`. For any other mapping, all
-    nodes are compared.
+    If `of` receives the same `facts` object as last time, it checks only the nodes in `renewed`. A caller that changes
+    a node's facts in place must therefore add the node's name to `renewed`. If `of` receives a different object, it
+    checks all nodes.
     """
 
     def __init__(self) -> None:
@@ -81,7 +83,7 @@ class Cohorts:
     def of(
         self, facts: Mapping[str, NodeFacts], policy: DeploymentPolicySpec | None, busy: Mapping[str, Pick | None]
     ) -> Self:
-        """Update the cohorts for these nodes; see `Snapshot` for `busy`.
+        """Move each changed node to the `Cohort` that now fits it, and return `self`. See `Snapshot` for `busy`.
 
         Do not keep the result: the next call changes it.
         """
@@ -162,8 +164,8 @@ def _may_start(node: NodeFacts) -> bool:
 def _starts_in_a_moment(node: NodeFacts) -> bool:
     """Whether the node waits only for finished Jobs to be deleted.
 
-    Such a node is a candidate. After a change to all nodes (a `configMap`, a reset) the Jobs go one by one, and the
-    first batch would otherwise be too small (ROL-7).
+    Such a node may already be selected for a batch. After a change to all nodes, such as a new `configMap` or a reset,
+    the old Jobs are deleted one by one. If the nodes had to wait for that, the first batch would be too small (ROL-7).
     """
     return any(
         package.progress is Progress.WAITING

@@ -1,6 +1,7 @@
-"""Assigns each node to a compartment by its labels or, within a batch, by its pick (ROL-5 to ROL-7, ROL-12).
+"""Assigns each node to a compartment by its labels (ROL-5 to ROL-7, ROL-12).
 
-A relabelled node stays in its batch until that is evaluated, and then moves to its new compartment.
+A node whose labels change while it is in a batch stays in that batch. It moves to its new compartment after the batch
+has been evaluated.
 """
 
 from collections import Counter
@@ -22,8 +23,8 @@ from nodewright.model.snapshot import Policy
 class Compartment:
     """A named group of selected nodes with its own batches.
 
-    With `unlimited` there are no batches and all candidates start. `ceiling` is how many nodes the budget admits; with
-    a strategy it is only reported (ROL-7).
+    With `unlimited` there are no batches and all candidates start. `ceiling` is how many nodes the budget allows at a
+    time. If there is a `strategy`, the strategy alone sets the batch size (ROL-7).
     """
 
     name: str
@@ -34,13 +35,16 @@ class Compartment:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The compartments of a reconcile. `of` maps `Traits.matched` to a name; other nodes are in `__default__`."""
+    """The compartments of a NodeWright in one reconcile.
+
+    `of` maps a node's `Traits.matched` to the name of its compartment. Nodes without an entry are in `__default__`.
+    """
 
     compartments: Mapping[str, Compartment]
     of: Mapping[tuple[int, ...], str]
 
     def named(self, cohort: Cohort) -> str:
-        """Return the compartment that the cohort's nodes belong to by their labels."""
+        """Return the name of the compartment to which the nodes of this `Cohort` belong by their labels."""
         return self.of.get(cohort.traits.matched, DEFAULT_COMPARTMENT)
 
     def members(self, cohorts: Iterable[Cohort]) -> dict[str, list[NodeFacts]]:
@@ -54,7 +58,7 @@ class Layout:
 def policy_of(
     spec: NodeWrightSpec, policies: Mapping[str, Policy]
 ) -> tuple[DeploymentPolicySpec | None, Reason | None]:
-    """Return the CR's policy, and why nothing new may start if it is missing (ROL-16) or invalid (LIF-4)."""
+    """Return the NodeWright's DeploymentPolicy, and a reason if that is missing (ROL-16) or invalid (LIF-4)."""
     name = spec.deployment_policy
     if not name:
         return None, None
@@ -132,7 +136,7 @@ def _default(policy: DeploymentPolicySpec, population: int) -> Compartment:
 
 
 def corrected(name: str, state: BatchState, cohorts: Iterable[Cohort], rollout: int) -> BatchState:
-    """Advance the state to the newest batch in the nodes' picks, which the status may not have yet (LIF-1)."""
+    """Advance the batch state to the newest batch that the nodes record, in case the status lags behind (LIF-1)."""
     newest = max(
         (
             p.batch
@@ -145,7 +149,7 @@ def corrected(name: str, state: BatchState, cohorts: Iterable[Cohort], rollout: 
 
 
 def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> BatchState:
-    """Return the state with its counters recomputed from the picks, so that each node counts once (ROL-12)."""
+    """Return the batch state with the completed and failed nodes counted afresh from each `Pick` (ROL-12)."""
     completed = failed = 0
     for cohort in members:
         pick = cohort.traits.pick
@@ -160,7 +164,10 @@ def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> Batch
 def homes(
     layout: Layout, cohorts: Iterable[Cohort], states: Mapping[str, BatchState], rollout: int
 ) -> dict[str, list[Cohort]]:
-    """Return each compartment's nodes by label. A relabelled node stays in its batch until the evaluation (ROL-12)."""
+    """Return the nodes that each compartment's batch has to decide.
+
+    Nodes are assigned by their labels. A relabelled node stays with its batch until that is evaluated (ROL-12).
+    """
     found: dict[str, list[Cohort]] = {name: [] for name in layout.compartments}
     for cohort in cohorts:
         home, traits = layout.named(cohort), cohort.traits

@@ -24,24 +24,27 @@ class Role(Enum):
 class Decision(msgspec.Struct, frozen=True, gc=False):
     """What a node may do in this reconcile.
 
-    `pick` is the new value of its annotation, or None to leave it. `reason` says why the node is held.
+    `pick` is the new value of the node's `Pick` annotation, or None for no change. `reason` says why the node waits.
     """
 
     role: Role
     pick: Pick | None = None
     reason: Reason | None = None
     gives_back: bool = False
-    """The node loses its cordon and drain keys, and its pick unless `pick` is set (WIN-4)."""
+    """The node leaves its batch: its cordon and drain annotations are removed (WIN-4).
+
+    Its `Pick` is removed too, unless `pick` is set.
+    """
 
 
 def busy_decision(pick: Pick | None) -> Decision:
-    """Return the decision for a node with writes in flight, from the pick that it will have."""
+    """Return the decision for a node with writes in progress. `pick` is its `Pick` once those are stored."""
     working = pick is not None and not pick.over and not pick.outcome
     return Decision(Role.BUSY if working else Role.FINISHING, pick)
 
 
 def definite_decision(node: NodeFacts, pick: Pick) -> Decision:
-    """Return the decision that records a node's terminal outcome in its pick (ROL-13)."""
+    """Return the decision that records in the node's `Pick` that it completed, failed or is blocked (ROL-13)."""
     if node.outcome is None or node.outcome is Outcome.COMPLETE:
         return Decision(Role.DONE, completed(pick))
     if pick.outcome == "erroring" and node.unavailable:

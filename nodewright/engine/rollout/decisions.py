@@ -1,7 +1,7 @@
-"""Combines the decisions of all compartments of a CR, and assigns the order numbers (ROL-14).
+"""Combines the decisions of all compartments of a NodeWright, and assigns the nodes' order numbers (ROL-14).
 
-If the DeploymentPolicy is missing or invalid, nothing new starts and nothing is evaluated (ROL-16). The batch state and
-its packageList then stay as published, so changes are detected when the policy is back.
+If the DeploymentPolicy is missing or invalid, nothing new starts and no batch is evaluated (ROL-16). The batch state
+and `packageList` in the status then stay unchanged, so a change of packages is still detected once the policy is fixed.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -23,7 +23,11 @@ from nodewright.model.reason import Reason
 
 @dataclass(frozen=True, slots=True)
 class Decisions:
-    """Each selected node's decision: its `own`, else the one `shared` by its cohort. Valid until cohorts change."""
+    """The decision for each selected node.
+
+    A node's entry in `own` applies if it has one. Otherwise the entry of its `Cohort` in `shared` applies. The object
+    is valid only until the cohorts are next updated.
+    """
 
     own: Mapping[str, Decision] = field(default_factory=dict)
     shared: Mapping[Cohort, Decision] = field(default_factory=dict)
@@ -33,7 +37,10 @@ class Decisions:
         return self.own.get(name) or self.shared[self.cohort_of[name]]
 
     def since(self, before: "Decisions") -> Iterator[str]:
-        """Yield the nodes whose decision may differ from `before`, apart from cohort changes. Names may repeat."""
+        """Yield the nodes whose decision may differ from the one in `before`. A name may be yielded more than once.
+
+        Nodes that only moved to another `Cohort` are not included.
+        """
         yield from self.own
         yield from before.own
         for cohort, decision in self.shared.items():
@@ -57,21 +64,21 @@ class Decided:
     obstacle: Reason | None = None
     demand: Demand = ()
     shortages: tuple[Shortage, ...] = ()
-    """With `demand`, what the NodeWright waits for under MaintenancePolicies (BUD-9, BUD-12)."""
+    """The MaintenancePolicy limits that nodes wait for. `demand` is the capacity that they need (BUD-9, BUD-12)."""
 
     @property
     def urgent(self) -> bool:
-        """Whether a batch was evaluated. That must be stored before the next pick."""
+        """Whether a batch was just evaluated. The result must be stored before another node is selected."""
         return any(result.urgent for result in self.results.values())
 
     @property
     def starting(self) -> bool:
-        """Whether the batch state must be reset first (ROL-15). Nodes are then selected in the next reconcile."""
+        """Whether this reconcile resets the batch state for a new rollout. The next one selects nodes (ROL-15)."""
         return self.before.pending and self.obstacle is None
 
     @property
     def rises(self) -> bool:
-        """Whether a batch begins in this reconcile. That is published with its picks (ROL-11, CON-6)."""
+        """Whether a new batch begins in this reconcile, so the status must show its number now (ROL-11, CON-6)."""
         for name, result in self.results.items():
             shown = self.before.batch_states.get(name)
             current = shown.get("currentBatch") if isinstance(shown, Mapping) else None
@@ -95,7 +102,7 @@ def decide_all(
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
 ) -> Decided:
-    """Decide all compartments. New picks get order numbers across compartments, sorted by node name."""
+    """Decide the batches of all compartments. Newly selected nodes get order numbers in order of their names."""
     population = sum(len(cohort.nodes) for cohort in cohorts)
     states = {
         name: corrected(
@@ -132,7 +139,7 @@ def decide_all(
 
 
 def _number(decisions: dict[str, Decision], picked: Iterable[str], order: int) -> None:
-    """Assign SKYHOOK_NODE_ORDER to the new picks by name, regardless of compartment and pick order (ROL-14)."""
+    """Number the newly selected nodes in order of their names, across compartments (SKYHOOK_NODE_ORDER, ROL-14)."""
     for name in sorted(picked):
         decision = decisions[name]
         if decision.pick is not None:
@@ -145,7 +152,10 @@ def _number(decisions: dict[str, Decision], picked: Iterable[str], order: int) -
 def hold_all(
     facts: Mapping[str, NodeFacts], before: Rollout, reason: Reason, *, busy: Mapping[str, Pick | None]
 ) -> Decided:
-    """Decide without a usable policy: running stages continue, and nothing starts or is evaluated (ROL-16)."""
+    """Decide all nodes while the DeploymentPolicy is missing or invalid (ROL-16).
+
+    Running stages continue, but no stage starts and no batch is evaluated.
+    """
     decisions: dict[str, Decision] = {}
     for value in facts.values():
         if value.name in busy:

@@ -1,7 +1,8 @@
 """Takes nodes out of their batch before their disruptive work has begun (WIN-4).
 
-A node without an unfinished Job loses its pick and cordon in one patch. Otherwise the pick stays, marked `returned`,
-until the Job ends. A node that waits for protected pods keeps everything, marked `parked`, until it may resume.
+If the node has no unfinished Job, one patch removes its `Pick` and its cordon. Otherwise the `Pick` stays, with
+`returned` set, until the Job ends. A node that waits for protected pods stays in its batch and stays cordoned. Its
+`Pick` has `parked` set until the node may resume.
 """
 
 from collections.abc import Collection, Container, Mapping
@@ -30,7 +31,10 @@ def with_returns(
     parked: Collection[str],
     busy: Container[str],
 ) -> Decided:
-    """Return the decisions, amended for the nodes that are given back or parked, now or by an earlier reconcile."""
+    """Return the decisions, updated for nodes that leave their batch (`give_back`) or pause in it (`parked`).
+
+    This includes the nodes for which a previous reconcile began either change.
+    """
     marked = (each for each in cohorts if (pick := each.traits.pick) and (pick.returned or pick.parked))
     changed = {}
     for name in {*give_back, *parked}.union(*(each.nodes for each in marked)):

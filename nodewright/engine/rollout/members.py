@@ -1,6 +1,6 @@
 """Classifies a compartment's nodes by their role in its batch (ROL-10, ROL-13).
 
-The picks on the nodes determine the role. `batch` decides from the result.
+A node's role follows from its `Pick` annotation. The module `batch` makes its decisions from the result.
 """
 
 from collections.abc import Iterable
@@ -14,27 +14,27 @@ from nodewright.model.pick import Pick
 
 @dataclass(frozen=True, slots=True)
 class CurrentBatch:
-    """A compartment's current batch. A pick belongs to it if compartment, rollout and batch all match (ROL-12)."""
+    """Identifies a compartment's current batch by compartment, rollout number and batch number (ROL-12)."""
 
     compartment: str
     rollout: int
     number: int
 
     def has(self, pick: Pick) -> bool:
-        """Whether the pick was given in this batch."""
+        """Whether the node with this `Pick` was selected for this batch."""
         return pick.batch == self.number and pick.rollout == self.rollout and pick.compartment == self.compartment
 
 
 @dataclass(slots=True)
 class Members:
-    """The classified nodes, and the counts of the current batch.
+    """A compartment's nodes, listed by their role in the current batch, and the counts for that batch.
 
-    Each node is in exactly one list, as a cohort if all its nodes get the same decision. Only `adopted` and `resuming`
-    are ordered: by name, but nodes that are out of service resume first.
+    Each node is in exactly one list. Lists whose nodes all get the same decision contain whole `Cohort`s. Only
+    `adopted` and `resuming` are sorted, by name. In `resuming`, the nodes that are out of service come first.
 
-    `slots` counts the nodes in progress. `succeeded`, `failed` and `undecided` count the current batch's picks by their
-    stored outcome. `ending` nodes have finished, but that is not stored yet and they may still be cordoned. `complete`
-    and `erroring` count the whole compartment.
+    `slots` counts the nodes in progress. `succeeded`, `failed` and `undecided` count the nodes of the current batch by
+    their stored outcome. `ending` counts the nodes that have finished but whose outcome is not stored yet, so they may
+    still be cordoned. `complete` and `erroring` count nodes in the whole compartment.
     """
 
     under_way: list[Cohort] = field(default_factory=list)
@@ -46,7 +46,7 @@ class Members:
     done: list[Cohort] = field(default_factory=list)
     busy: list[NodeFacts] = field(default_factory=list)
     out_of_service: dict[str, NodeFacts] = field(default_factory=dict)
-    """The nodes that hold no slot but keep their place in the budget (SAF-1); each is in one of the lists too."""
+    """The nodes that are not in progress but still count against the budget (SAF-1). Each is also in a list above."""
     slots: int = 0
     succeeded: int = 0
     failed: int = 0
@@ -55,11 +55,14 @@ class Members:
     undecided: int = 0
     ending: int = 0
     releasing: int = 0
-    """Nodes whose write that frees their place is in flight. They are still cordoned or in progress."""
+    """The number of nodes whose final write is in progress. Until it is stored, they may still be cordoned."""
 
 
 def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
-    """Put each node of the compartment into its list. A busy node counts by its state after its writes."""
+    """Classify the nodes into the lists of `Members`.
+
+    Count a node with writes in progress by the `Pick` that those writes will store.
+    """
     members = Members()
     for cohort in cohorts:
         traits, pick, count = cohort.traits, cohort.traits.pick, len(cohort.nodes)
@@ -84,7 +87,7 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
 
 
 def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
-    """A busy node holds its slot and has no outcome until its writes are stored."""
+    """Count nodes with writes in progress. Their outcome does not count until the writes are stored."""
     pick, nodes = cohort.traits.coming, cohort.nodes.values()
     members.busy += nodes
     if pick is not None and not pick.over and not pick.outcome:
@@ -98,7 +101,7 @@ def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
 
 
 def _holds_place(traits: Traits) -> bool:
-    """Whether the stored pick says that the node is in progress."""
+    """Whether the node's stored `Pick` shows that the node is in progress."""
     pick = traits.pick
     return pick is not None and not (pick.over or pick.outcome) and traits.involved
 

@@ -1,4 +1,4 @@
-"""Failed nodes that take no workloads keep their place in the budget (SAF-1 to SAF-3)."""
+"""Failed nodes that cannot run workloads keep counting against the budget (SAF-1 to SAF-3)."""
 
 from collections.abc import Collection
 
@@ -11,14 +11,14 @@ _NAMES_SHOWN = 10
 
 
 def has_failed(node: NodeFacts) -> bool:
-    """Whether a stage or the drain has failed permanently. The pick records it until the node resumes."""
+    """Whether a stage or the drain has failed permanently. The node's `Pick` records that until the node resumes."""
     return (
         node.failed or node.outcome is Outcome.ERRORING or (node.pick is not None and node.pick.outcome == "erroring")
     )
 
 
 def is_out_of_service(node: NodeFacts) -> bool:
-    """Whether the node keeps its place in the budget while no work is in progress there.
+    """Whether the node counts against the budget even while no work is in progress on it.
 
     That includes a node that came back from its reboot with a taint. It has not failed, but a package that breaks the
     network would otherwise take down one node after another.
@@ -27,7 +27,7 @@ def is_out_of_service(node: NodeFacts) -> bool:
 
 
 def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
-    """Return why the other nodes of the compartment wait."""
+    """Return the reason for nodes that wait because the out-of-service `nodes` have used up the budget."""
     names = sorted(node.name for node in nodes)
     named = ", ".join(names[:_NAMES_SHOWN]) + (
         f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""

@@ -1,7 +1,7 @@
 """The order of NodeWrights on a node: by priority, then by name (ROL-17, ROL-18).
 
-A predecessor counts as complete by its node state, not by its Jobs. If it is being deleted, its Jobs must also have
-ended.
+A *predecessor* is a NodeWright that is ahead in this order. Its node state, not its Jobs, shows whether it is complete
+on a node. If the predecessor is being deleted, its Jobs on the node must also have ended.
 """
 
 from collections.abc import Callable, Mapping
@@ -20,7 +20,7 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
 
 ON_ALL_NODES: Final = "on all its nodes"
-"""The suffix of the reason when a predecessor with `sequencing: all` holds every node."""
+"""The end of the reason's text when all nodes wait for a predecessor that has `sequencing: all`."""
 
 
 def is_disabled(cr: CR) -> bool:
@@ -49,7 +49,7 @@ def is_deleting(cr: CR) -> bool:
 
 
 def seen_by_others(cr: CR) -> tuple[object, ...]:
-    """The fields of this NodeWright that the reconciles of others depend on."""
+    """Return the fields of this NodeWright that affect the reconciles of other NodeWrights."""
     spec = cr.spec
     meta = (cr.meta.name, cr.meta.uid, is_deleting(cr), is_disabled(cr), suspends_jobs(cr))
     if spec is None:
@@ -68,7 +68,7 @@ def seen_by_others(cr: CR) -> tuple[object, ...]:
 
 
 def sort_key(cr: CR) -> tuple[int, str]:
-    """The order of CRs: lower priority first, then the name."""
+    """Return the key that sorts NodeWrights in running order: the lower `priority` number first, then by name."""
     return (cr.spec.priority if cr.spec is not None else 200, cr.name)
 
 
@@ -78,12 +78,12 @@ def selects(spec: NodeWrightSpec, node: Node) -> bool:
 
 
 def complete_by_state(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
-    """Whether the CR is complete on the node by its annotations alone (LIF-9, HLT-3)."""
+    """Whether the NodeWright is complete on the node, judged only by the node's annotations (LIF-9, HLT-3)."""
     return _has_passed(cr, spec, node) and _has_packages(cr, spec, node)
 
 
 def is_soaking(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
-    """Whether only the soak is left, which the runtime-required taint does not wait for (HLT-3)."""
+    """Whether the node has only its soak left. The runtime-required taint is removed before the soak (HLT-3)."""
     health = health_of(cr, node) if spec.health is not None else None
     return health is not None and health.phase is Phase.SOAKING and _has_packages(cr, spec, node)
 
@@ -120,9 +120,9 @@ Completeness = Callable[[CR, NodeWrightSpec, Node], bool]
 
 
 class KeptTurns:
-    """Which nodes the predecessors hold, kept until the Node or a predecessor changes.
+    """Caches which nodes wait for a predecessor. A result stays until its Node or a predecessor changes.
 
-    `asked` has the nodes with a result, and `held` those that a predecessor holds.
+    `asked` has every node with a cached result. `held` has the nodes that must wait, with their reasons.
     """
 
     def __init__(self) -> None:
@@ -131,7 +131,7 @@ class KeptTurns:
         self.held: dict[str, Reason] = {}
 
     def under(self, predecessors: list[tuple[CR, NodeWrightSpec]], nodes: int) -> None:
-        """Drop outdated results. None are kept while a predecessor is being deleted, since its Jobs matter too."""
+        """Drop outdated results. Drop all while a predecessor is being deleted, because its Jobs then matter too."""
         seen = [seen_by_others(cr) for cr, _ in predecessors]
         is_crowded = len(self.asked) > 2 * nodes  # deleted nodes leave their results behind
         if seen != self._predecessors or is_crowded or any(is_deleting(cr) for cr, _ in predecessors):
@@ -139,7 +139,10 @@ class KeptTurns:
 
 
 class Turn:
-    """Which nodes the predecessors hold in one reconcile. `complete` is `complete_by_state`, memoized."""
+    """Finds, in one reconcile, the nodes that must wait for a predecessor: a NodeWright that runs first.
+
+    `complete` is a cached version of `complete_by_state`.
+    """
 
     def __init__(self, snapshot: Snapshot, complete: Completeness, kept: KeptTurns) -> None:
         self._snapshot, self._complete, self._kept = snapshot, complete, kept
@@ -148,7 +151,7 @@ class Turn:
 
     @cached_property
     def barrier(self) -> Reason | None:
-        """The predecessor with `sequencing: all` that holds every node."""
+        """Why all nodes wait for an incomplete predecessor that has `sequencing: all`, or None if they do not."""
         barriers = [
             (cr, spec) for cr, spec in self._predecessors if spec.sequencing is Sequencing.ALL and not is_deleting(cr)
         ]
@@ -163,7 +166,7 @@ class Turn:
         return None
 
     def on(self, nodes: Mapping[str, NodeFacts]) -> dict[str, Reason]:
-        """Return the reason for each of these nodes that a predecessor holds, by name."""
+        """Return, by node name, the reason for each of these nodes that must wait for a predecessor."""
         if not self._predecessors:
             return {}
         asked, held = self._kept.asked, self._kept.held

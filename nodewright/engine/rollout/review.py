@@ -1,4 +1,4 @@
-"""Whether a revision's rollout is halted or needs an approval, and which nodes that holds (HLT-7 to HLT-9)."""
+"""Whether a rollout is halted or needs an approval, and which nodes must wait for that (HLT-7 to HLT-9)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -11,11 +11,11 @@ from nodewright.model.node_plan import ConfigMapWrite
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """The state of the revision's rollout."""
+    """The failed nodes, halt and pending approvals of the current revision's rollout."""
 
     record: HealthRecord
     is_stored: bool
-    """The ConfigMap has every failure. Until then no node is selected for a batch."""
+    """Whether every failed node is stored in the health ConfigMap. Until then, no node is selected for a batch."""
     unapproved: Mapping[str, int] = field(default_factory=dict)
     """The nodes that wait for an approval, and the batch that needs it."""
     unknown: Mapping[str, Failure] = field(default_factory=dict)
@@ -28,7 +28,7 @@ def is_present(uid: str, failed: FailedNode, facts: Mapping[str, NodeFacts]) -> 
 
 
 def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
-    """Whether a halt or an approval holds the node. A failed node may still be retried (HLT-8)."""
+    """Whether the node must wait during a halt or for an approval. A failed node may still be retried (HLT-8)."""
     if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
         return False
     pick = node.pick

@@ -13,7 +13,7 @@ _LENGTH: Final = 10
 def revision_of(spec: NodeWrightSpec, applied: Mapping[str, Mapping[str, str]]) -> str:
     """Digest the packages' versions and configurations.
 
-    `applied` has the ConfigMap data of each package whose configuration change is still held (CHG-1).
+    `applied` has the current ConfigMap data of each package whose configuration change is not applied yet (CHG-1).
     """
     lines = (
         f"{name} {package.version} {config_digest(applied.get(name, package.config_map))}"

@@ -1,6 +1,6 @@
-"""Reads the rollout number, order offset, batch state and packageList back from a CR's status (LIF-1).
+"""Reads the rollout number, order offset, batch state and `packageList` from a NodeWright's status (LIF-1).
 
-The picks on the nodes take precedence: a new number is higher than any found there.
+The status may lag behind the nodes, so a new order number is also higher than those in the nodes' `Pick` annotations.
 """
 
 import math
@@ -17,11 +17,11 @@ from nodewright.model.pick import Pick, after, is_possible
 class Rollout:
     """The rollout at the start of a reconcile.
 
-    - `pending`: the batch state must be reset before any pick (ROL-15).
-    - `in_use`: a node has a pick of this rollout, completed or not.
+    - `pending`: the batch state must be reset before any node is selected (ROL-15).
+    - `in_use`: some node has been selected for a batch of this rollout, whether or not it has completed.
     - `batch_states`: each compartment's published `batchState`.
-    - `next_order`: above every order number of this rollout (ROL-14).
-    - `order_after_reset`: above the order numbers of the nodes that stay in progress.
+    - `next_order`: the next order number to assign, higher than all that this rollout has used (ROL-14).
+    - `order_after_reset`: the next order number after a reset, higher than those of the nodes in progress.
     """
 
     number: int
@@ -44,10 +44,10 @@ def read_rollout(
     given: Mapping[int, int],
     leaving: Sequence[Pick] = (),
 ) -> Rollout:
-    """Read the rollout from the status and the picks, including picks that are being written.
+    """Read the rollout from the status and from each node's `Pick`, including a `Pick` that is being written.
 
-    `resets` is whether a changed packageList or a completion resets the batch state. See `Snapshot` for `given`.
-    `leaving` are the picks of deselected nodes; only their numbers count.
+    `resets` is whether the batch state is reset when `packageList` changes or the rollout completes. See `Snapshot` for
+    `given`. `leaving` has the `Pick` of each deselected node, and only the numbers in it are used.
     """
     number = _number(published.get("rollout"))
     picks = [(p, cohort) for cohort in cohorts if (p := cohort.traits.coming or cohort.traits.pick) is not None]
@@ -85,17 +85,23 @@ def read_rollout(
 
 
 def is_void(published: Mapping[str, Any], pick: Pick) -> bool:
-    """Whether the pick's rollout number is higher than the one in the status, if it has one (ROL-13b)."""
+    """Whether the `Pick` is invalid because its rollout number is higher than the one in the status (ROL-13b)."""
     return pick.rollout > last_rollout(published)
 
 
 def last_rollout(published: Mapping[str, Any]) -> float:
-    """Return the highest valid rollout number for a pick: the status's, or infinity if it has none (ROL-13b)."""
+    """Return the highest rollout number that a `Pick` may have (ROL-13b).
+
+    This is the number in the status, or infinity if the status has none.
+    """
     return _number(published.get("rollout")) or math.inf
 
 
 def is_published(published: Mapping[str, Any], pick: Pick) -> bool:
-    """Whether the status covers the pick's number, so that it is not reused after the pick is removed (ROL-14)."""
+    """Whether the status records the order number of the `Pick` as used (ROL-14).
+
+    The `Pick` can then be removed from its node without the number being assigned a second time.
+    """
     if _number(published.get("rollout")) != pick.rollout:
         return _number(published.get("rollout")) > pick.rollout
     return _number(published.get("nodeOrderOffset")) >= after(pick.order)

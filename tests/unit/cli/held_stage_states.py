@@ -237,7 +237,7 @@ def a_cordon_is_due() -> Shown:
     return world
 
 
-@state("Evaluation", "outcome of the batch", "reconciles again", "kubectl nodewright watch tuning")
+@state("Evaluation", "results of the batch", "no action is needed", "kubectl nodewright watch tuning")
 def the_last_node_of_a_batch_is_done() -> Shown:
     world = the_batch_is_full()
     for _ in range(20):
