@@ -1,7 +1,7 @@
-"""Adopts a node: copies the old operator's keys to the new prefix, where the new keys are absent (MIG-4).
+"""Adopts a node: copies the old operator's labels, annotations and conditions to the new prefix (MIG-4).
 
-`adopt` returns one merged change for all CRs, so a node costs at most two writes however many Skyhooks it had. It is
-idempotent, so it can be interrupted between any two writes.
+Existing values are not overwritten. `adopt` returns one merged change for all NodeWrights, so a node costs at most two
+writes however many Skyhooks it had. Adoption is idempotent, so it can be interrupted between any two writes.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -20,10 +20,10 @@ PER_CR: Final = (
     keys.CORDON_PREFIX,
     keys.DRAIN_START_PREFIX,
 )
-"""The prefixes of the per-CR annotations that are adopted."""
+"""The prefixes of the annotations that are copied for each NodeWright."""
 AUTO_TAINT: Final = legacy.old_key(keys.AUTO_TAINT_PREFIX)
 EVERY_CR: Final = ""
-"""A placeholder for all CRs in a set of CR names."""
+"""In a set of NodeWright names, this value stands for all NodeWrights."""
 _OLD_STATE: Final = legacy.old_key(keys.NODE_STATE_PREFIX)
 _SEEN: Final = (keys.NODE_STATE_PREFIX, keys.STATUS_PREFIX, keys.VERSION_PREFIX)
 
@@ -31,13 +31,14 @@ _SEEN: Final = (keys.NODE_STATE_PREFIX, keys.STATUS_PREFIX, keys.VERSION_PREFIX)
 def adopt(
     node: Node, crs: Collection[str], *, lasting: Collection[str] = (), adopted: Collection[str] = ()
 ) -> NodePlan | None:
-    """Return the copies that this node still lacks for these CRs, or None if it has them all.
+    """Return a plan that copies these NodeWrights' legacy node data to the new prefix, or None if all is copied.
 
-    `lasting` are the CRs that cannot uninstall anything. `adopted` are other CRs that were adopted earlier.
+    `lasting` names the NodeWrights that cannot uninstall any package. `adopted` names other NodeWrights, whose nodes
+    are already adopted.
 
-    The `ignore` label is copied only at the node's first adoption. If it is missing later, a user removed it.
-    A CR that was deleted and recreated gets no annotations or labels: the node has kept its state, and a current
-    cordon no longer belongs to the old operator.
+    The `ignore` label is copied only at the node's first adoption. If the new label is missing after that, a user
+    removed it. Nothing but conditions is copied for a NodeWright that was deleted and recreated: the node has kept its
+    state, and a current cordon no longer belongs to the old operator.
     """
     meta = node.metadata
     known = _known(node, crs)
@@ -59,7 +60,7 @@ def adopt(
 
 
 def is_to_be_ignored(node: Node, crs: Collection[str], adopted: Collection[str]) -> bool:
-    """Whether the legacy `ignore` label must still be copied for these CRs. See `adopt` for the arguments."""
+    """Whether the node's legacy `ignore` label still has to be copied. See `adopt` for the arguments."""
     annotations, labels = node.metadata.annotations, node.metadata.labels
     if legacy.IGNORE_LABEL not in labels or legacy.new_key(legacy.IGNORE_LABEL) in labels:
         return False
@@ -67,11 +68,11 @@ def is_to_be_ignored(node: Node, crs: Collection[str], adopted: Collection[str])
 
 
 def not_taken_over(node: Node) -> frozenset[str]:
-    """Return the CRs for which the node has legacy state and no trace of this operator.
+    """Return the NodeWrights for which the node has legacy state but no annotation from this operator.
 
-    For an adopted CR, this finds the nodes that the old operator prepared during a rollback. A reset does not qualify,
-    because it removes only node state. The result includes `EVERY_CR` if the node joined with the legacy `ignore`
-    label.
+    If such a NodeWright has finished adoption, the old operator prepared the node during a rollback. A node that was
+    reset does not match, because a reset removes only the node state annotation. The result includes `EVERY_CR` if the
+    node joined with the legacy `ignore` label.
     """
     annotations, labels = node.metadata.annotations, node.metadata.labels
     found = (key.removeprefix(_OLD_STATE) for key in annotations if key.startswith(_OLD_STATE))
@@ -82,37 +83,40 @@ def not_taken_over(node: Node) -> frozenset[str]:
 
 
 def is_new_to(node: Node, cr: str) -> bool:
-    """Whether the node has no annotation of this operator for the CR."""
+    """Whether this operator has written no state, status or version annotation on the node for this NodeWright."""
     return not any(prefix + cr in node.metadata.annotations for prefix in _SEEN)
 
 
 def is_given_back(node: Node, cr: str) -> bool:
-    """Whether a CR with this name was deleted. A deletion removes the status annotation but keeps the version (RTR-2).
+    """Whether the node's annotations show that a NodeWright with this name was deleted.
 
-    If the deletion uninstalled packages, the legacy keys are out of date. A waiting CR has both annotations, for
-    example one that a user created next to its Skyhook and only later marked as its mirror.
+    A deletion removes the status annotation but keeps the version annotation (RTR-2). If the deletion uninstalled
+    packages, the legacy annotations are out of date.
+
+    A NodeWright that is only waiting has both annotations, so it does not match. An example is a NodeWright that a user
+    created next to its Skyhook and only later annotated as its mirror.
     """
     annotations = node.metadata.annotations
     return keys.VERSION_PREFIX + cr in annotations and keys.STATUS_PREFIX + cr not in annotations
 
 
 def _known(node: Node, crs: Collection[str]) -> list[str]:
-    """Return the CRs that were deleted and recreated, and whose state the node has kept."""
+    """Return the NodeWrights that were deleted and recreated, and whose node state is still on the node."""
     return [cr for cr in crs if is_given_back(node, cr) and keys.NODE_STATE_PREFIX + cr in node.metadata.annotations]
 
 
 def annotation_keys(cr: str) -> list[str]:
-    """The legacy annotations of a CR on a node."""
+    """Return the keys of the node annotations that the old operator wrote for the Skyhook with this name."""
     return [legacy.old_key(prefix + cr) for prefix in PER_CR]
 
 
 def label_key(cr: str) -> str:
-    """The legacy label of a CR on a node."""
+    """Return the key of the node label that the old operator wrote for the Skyhook with this name."""
     return legacy.old_key(keys.status_key(cr))
 
 
 def condition_types(cr: str) -> tuple[str, str]:
-    """The legacy conditions of a CR on a node."""
+    """Return the types of the node conditions that the old operator wrote for the Skyhook with this name."""
     return legacy.old_key(keys.not_ready_condition(cr)), legacy.old_key(keys.erroring_condition(cr))
 
 

@@ -12,10 +12,12 @@ from nodewright.model.objects import DeploymentPolicyObject, Node, NodeWrightObj
 
 
 class WriteNode(Protocol):
-    """Writes a node's keys and conditions, with the values that the plan read as preconditions (CON-11)."""
+    """Writes a node's labels, annotations and conditions, unless they changed after the plan read them (CON-11)."""
 
     async def __call__(self, plan: NodePlan) -> bool:
-        """Apply the plan. Return False if the cache was stale; it has then been refreshed, so plan again.
+        """Apply the plan. Return False if the cache was stale.
+
+        The cache is refreshed in that case, and the caller should make a new plan.
 
         Raises:
             ApiError, TransportError: the write failed for another reason.
@@ -23,10 +25,10 @@ class WriteNode(Protocol):
 
 
 class PlanAgain(Protocol):
-    """Requests a reconcile of a CR."""
+    """Requests a reconcile of a NodeWright."""
 
     def __call__(self, name: str, *, after: float = 0.0, trigger: str) -> None:
-        """Enqueue the CR after `after` seconds. `trigger` is a low-cardinality name for the cause."""
+        """Enqueue the NodeWright after `after` seconds. `trigger` is a low-cardinality name for the cause."""
 
 
 @dataclass(frozen=True, slots=True)

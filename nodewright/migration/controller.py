@@ -1,7 +1,7 @@
 """The migration controller, which runs only on the leader (MIG-1 to MIG-5).
 
-Its keys are `Skyhook/<name>`, `DeploymentPolicy/<name>` and `takeover`. Without legacy kinds and mirrored CRs it makes
-no requests (MIG-7).
+Its work queue uses the keys `Skyhook/<name>`, `DeploymentPolicy/<name>` and `takeover`. It makes no requests if the
+cluster has no legacy kinds and no mirrored NodeWrights (MIG-7).
 """
 
 from typing import Any, Final
@@ -30,7 +30,10 @@ _AT_ONCE: Final = 4
 
 
 class Migration:
-    """Mirrors, waits, adopts and cleans up while `run` runs. The main controller calls `gate` in each reconcile."""
+    """Runs the migration: mirrors legacy objects, adopts the old operator's nodes, and removes the legacy data.
+
+    The main controller calls `gate` in each reconcile to learn what the migration forbids.
+    """
 
     def __init__(
         self,
@@ -65,7 +68,7 @@ class Migration:
         view.nodes.subscribe(self._node_changed)
 
     def gate(self, meta: ObjectMeta) -> MigrationHold:
-        """Return the migration's restrictions on a reconcile of this CR (MIG-3, MIG-4)."""
+        """Return what the migration forbids in a reconcile of this NodeWright (MIG-3, MIG-4)."""
         return self._takeover.gate(meta, unseen=self._mirroring.unseen)
 
     async def run(self) -> None:
@@ -124,7 +127,7 @@ class Migration:
                 self._add(_TAKEOVER, "NodeWright")
 
     def _node_changed(self, change: Change[Node]) -> None:
-        """Adopt a node that the old operator prepared, even if its NodeWright was adopted long ago."""
+        """Queue the adoption of a node that the old operator prepared, even if all other nodes are already adopted."""
         if change.new is not None and is_marked_anew(change) and not_taken_over(change.new):
             self._add(_TAKEOVER, "Node")
 
@@ -140,7 +143,7 @@ class Migration:
 
 
 def _matters(change: Change[NodeWrightObject]) -> bool:
-    """Whether more than a status changed."""
+    """Whether the NodeWright was created or deleted, or its spec or annotations changed."""
     return change.old is None or change.new is None or _intent(change.old.metadata) != _intent(change.new.metadata)
 
 

@@ -37,7 +37,7 @@ def review_create(kind: str, name: str) -> Verdict:
 
 
 def review_update(kind: str, old: Mapping[str, Any], new: Mapping[str, Any]) -> Verdict:
-    """Deny a change of the spec, pause or disable. Allow everything else, including an identical re-apply."""
+    """Deny a change to the spec or to the pause or disable annotation. Allow all other updates."""
     changed = _changes(old, new)
     if not changed:
         return _ALLOWED

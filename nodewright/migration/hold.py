@@ -1,4 +1,7 @@
-"""Decides whether the old operator is still working, which blocks adoption (MIG-3), and builds the `MigrationHold`."""
+"""Decides whether the old operator is still working, and builds the `MigrationHold` that restricts a reconcile.
+
+No node is adopted while the old operator is working (MIG-3).
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -25,7 +28,7 @@ ADOPTION = Reason(Code.ADOPTION, "adopting its nodes from the old operator", "th
 
 @dataclass(frozen=True, slots=True, order=True)
 class Holder:
-    """A Skyhook that blocks adoption, and its status."""
+    """The name and status of a Skyhook that blocks adoption because the old operator is still working on it."""
 
     name: str
     status: str
@@ -38,10 +41,10 @@ def holders(skyhooks: Iterable[LegacyObject]) -> tuple[Holder, ...]:
 
 
 def settles_in(skyhooks: Iterable[LegacyObject], now: float) -> float:
-    """Return the seconds left for the newest Skyhooks to get a status, or 0.
+    """Return how many seconds to wait for the old operator to give newly created Skyhooks a status, or 0.
 
-    A Skyhook without a status does not block (MIG-3), but adopting its nodes right after its creation would race the
-    old operator. A creation time further in the future than the settling time is clock skew and is ignored.
+    A Skyhook without a status does not block adoption (MIG-3), but adopting its nodes right after its creation would
+    race with the old operator. A creation time more than `SETTLING_SECONDS` in the future is clock skew and is ignored.
     """
     waits = (
         SETTLING_SECONDS - (now - made)
@@ -81,14 +84,15 @@ def gate(
     late: frozenset[str] = frozenset(),
     failure: str = "",
 ) -> MigrationHold:
-    """Return the restrictions on a reconcile of this CR.
+    """Return what the migration forbids in a reconcile of this NodeWright.
 
-    `known` is whether the legacy objects have been listed, and `followed` whether the CR's Skyhook exists. `failure` is
-    the error that blocks adoption. `late` are the nodes that the old operator prepared after adoption and that are not
-    adopted yet.
+    `known` is whether the legacy objects have been listed. `followed` is whether the NodeWright's Skyhook exists.
+    `failure` is the error that blocks adoption. `late` names the nodes that the old operator prepared after the first
+    adoption and that are not adopted yet.
 
-    A mirrored CR writes to no node until all its nodes are adopted, so adoption can assume that a missing key was never
-    set (MIG-4). An adopted CR starts nothing while the old operator is working again after a rollback.
+    A mirrored NodeWright writes to no node until all its nodes are adopted, so adoption can assume that a missing label
+    or annotation was never set (MIG-4). After adoption, the NodeWright starts no work while a rollback has the old
+    operator working again.
     """
     held = reason(holding) if holding else None if known else _READING
     mirrored = is_mirror(meta)

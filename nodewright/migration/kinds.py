@@ -44,12 +44,12 @@ class LegacyKinds:
 
     @property
     def served(self) -> bool:
-        """Whether Skyhooks are served."""
+        """Whether the API server serves the Skyhook kind."""
         return self._kinds[0].served
 
     @property
     def known(self) -> bool:
-        """Whether both stores are complete."""
+        """Whether each legacy kind has been listed or is known not to be installed."""
         return all(kind.known for kind in self._kinds)
 
     def subscribe(self, listener: Callable[[], None]) -> None:
@@ -57,7 +57,7 @@ class LegacyKinds:
         self._listeners.append(listener)
 
     async def wait_synced(self) -> None:
-        """Wait until the stores are complete. No node may be adopted before that (MIG-3)."""
+        """Wait until each legacy kind is listed or known not to be installed. Adoption must wait for this (MIG-3)."""
         for kind in self._kinds:
             await kind.looked.wait()
 

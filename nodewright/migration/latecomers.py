@@ -1,6 +1,7 @@
-"""Tracks nodes that the old operator prepared during a rollback, after their NodeWright was adopted (MIG-4).
+"""Tracks the nodes that the old operator prepared during a rollback and that still need adoption (MIG-4).
 
-The set is updated as nodes change, because every reconcile reads it.
+Their NodeWright had already finished adopting its other nodes. The set is updated as nodes change, because every
+reconcile reads it.
 """
 
 from controller_runtime.cache import Change, Store
@@ -18,7 +19,7 @@ def is_marked_anew(change: Change[Node]) -> bool:
 
 
 class Latecomers:
-    """The nodes that are not adopted yet, with the CRs whose legacy state they have."""
+    """Tracks the nodes that are not adopted yet, and for which NodeWrights each node has legacy state."""
 
     def __init__(self, nodes: Store[Node]) -> None:
         self._by_node: dict[str, frozenset[str]] = {}
@@ -27,12 +28,12 @@ class Latecomers:
         nodes.subscribe(self._changed)
 
     def of(self, cr: str) -> frozenset[str]:
-        """Return the names of this CR's nodes that are not adopted yet."""
+        """Return the names of this NodeWright's nodes that are not adopted yet."""
         return frozenset(name for name, crs in self._by_node.items() if cr in crs or EVERY_CR in crs)
 
     @property
     def prepared(self) -> frozenset[str]:
-        """The CRs that have legacy state on such a node. Nodes with only the `ignore` label do not count."""
+        """The NodeWrights with legacy state on a node that is not adopted yet. An `ignore` label is not state."""
         return frozenset().union(*self._by_node.values()) - {EVERY_CR}
 
     def _changed(self, change: Change[Node]) -> None:

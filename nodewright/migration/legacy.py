@@ -1,6 +1,7 @@
-"""The names and objects of the legacy group (MIG-1, MIG-4).
+"""The names and objects of the legacy API group (MIG-1, MIG-4).
 
-The old operator's keys are the current ones with another prefix, so they are derived from `api.keys`.
+The old operator's label and annotation keys differ from the current keys only in their prefix, so they are derived from
+`api.keys`.
 """
 
 from typing import Final
@@ -25,18 +26,18 @@ PAUSE: Final = f"{PREFIX}pause"
 DISABLE: Final = f"{PREFIX}disable"
 IGNORE_LABEL: Final = f"{PREFIX}ignore"
 LABEL_NAME: Final = f"{PREFIX}name"
-"""On the old operator's package pods; the value is the Skyhook's name."""
+"""A label on the old operator's package pods. Its value is the Skyhook's name."""
 NODE_META_LABELS: Final = (f"{PREFIX}skyhook-node-meta", f"{PREFIX}nodewright-node-meta")
-"""The labels of the old per-node ConfigMaps: the legacy prefix with either kind's name."""
+"""The two label keys that the old operator's per-node ConfigMaps may have."""
 
 
 def old_key(key: str) -> str:
-    """The legacy spelling of one of our keys."""
+    """Return a label key, annotation key or condition type with the legacy prefix in place of the current prefix."""
     return PREFIX + key.removeprefix(keys.PREFIX)
 
 
 def new_key(key: str) -> str:
-    """The current spelling of a legacy key."""
+    """Return a label key, annotation key or condition type with the current prefix in place of the legacy prefix."""
     return keys.PREFIX + key.removeprefix(PREFIX)
 
 
@@ -69,10 +70,10 @@ class LegacyObject(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def is_mirror(meta: ObjectMeta) -> bool:
-    """Whether an object is annotated as the mirror of the legacy object with its name (MIG-1)."""
+    """Whether the object's annotation says that it mirrors the legacy object of the same name (MIG-1)."""
     return bool(meta.name) and meta.annotations.get(keys.MIRRORED_FROM) == meta.name
 
 
 def is_adopted(meta: ObjectMeta) -> bool:
-    """Whether the nodes of a mirrored CR are adopted (MIG-4)."""
+    """Whether a mirrored NodeWright has finished adopting its nodes from the old operator (MIG-4)."""
     return bool(meta.annotations.get(keys.LEGACY_MIGRATED_AT))

@@ -1,6 +1,7 @@
-"""Computes the write that makes a mirror in the new group equal to its legacy object (MIG-1, MIG-1a).
+"""Computes the write that keeps a mirror equal to its legacy object (MIG-1, MIG-1a).
 
-Specs are compared with all defaults filled in, so a legacy CRD with fewer defaults causes no write.
+A mirror is the copy of a legacy object in the new API group. Specs are compared with all defaults filled in, so a
+legacy CRD with fewer defaults causes no write.
 """
 
 from collections.abc import Collection, Mapping
@@ -28,12 +29,15 @@ class Same:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFinalizer:
-    """The legacy object is being deleted, and the old finalizer must be removed. This is the only write to it."""
+    """The legacy object is being deleted, so the old operator's finalizer must be removed.
+
+    This is the only write that the operator makes to a legacy object.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Create:
-    """There is no object of that name in the new group."""
+    """The mirror must be created, because the new API group has no object with the legacy object's name."""
 
     body: Mapping[str, Any]
 
@@ -58,7 +62,7 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Foreign:
-    """An object that is not a mirror has the name. It is left unchanged."""
+    """An object with the mirror's name already exists but is not a mirror. That object is left unchanged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +84,11 @@ def mirror_skyhook(
     policies: Collection[str],
     legacy_policies: Collection[str],
 ) -> Outcome:
-    """Decide how to mirror a Skyhook. `policies` exist in the new group; `legacy_policies` are still to be mirrored."""
+    """Decide how to mirror a Skyhook.
+
+    `policies` names the DeploymentPolicies in the new API group. `legacy_policies` names the legacy DeploymentPolicies
+    that may still be mirrored.
+    """
     settled = _settled(skyhook, current)
     if settled is not None:
         return settled
@@ -139,9 +147,10 @@ def _is_enabled(uninstall: object) -> bool:
 
 
 def skyhook_spec(raw: msgspec.Raw | bytes) -> dict[str, Any]:
-    """Return the spec to mirror, without `packages.*.name` and `pause`.
+    """Return the Skyhook's spec without the fields that a NodeWright does not have.
 
-    Exported objects contain the former (MIG-1a). The latter is a field in old CRDs and an annotation now (CON-4a).
+    `packages.*.name` appears in exported objects (MIG-1a). `pause` was a field in old CRDs and is now an annotation
+    (CON-4a).
     """
     spec = {name: value for name, value in _object(raw).items() if name != "pause"}
     packages = spec.get("packages")

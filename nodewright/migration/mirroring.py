@@ -1,6 +1,7 @@
-"""Applies the decisions of `mirror`, one legacy object at a time (MIG-1, MIG-1a).
+"""Creates and updates mirrors as the module `mirror` decides, one legacy object at a time (MIG-1, MIG-1a).
 
-If admission rejects a mirror or another object has its name, the legacy object gets one Warning event.
+If admission rejects a mirror, or another object already has the mirror's name, the legacy object gets one Warning
+event.
 """
 
 import logging
@@ -34,11 +35,11 @@ _ACTION: Final = "Reconcile"
 _SOON: Final = 0.5
 _WAITS_AGAIN: Final = 60.0
 _REFUSED: Final = Doubling(first=1.0, longest=60.0)
-"""The retry delay after a rejection, which a change to a third-party webhook or a quota can resolve."""
+"""The retry delay after a mirror is rejected. A retry may succeed once a third-party webhook or a quota changes."""
 
 
 class Mirroring:
-    """Keeps the objects of the new group equal to the legacy ones."""
+    """Keeps each mirror in the new API group equal to its legacy object."""
 
     def __init__(self, client: Client, view: ClusterView, kinds: LegacyKinds, recorder: EventRecorder) -> None:
         self._client = client
@@ -52,7 +53,10 @@ class Mirroring:
 
     @property
     def unseen(self) -> bool:
-        """Whether a Skyhook has not been reconciled yet, so that its mirror's position in the order is unknown."""
+        """Whether any Skyhook is still waiting for its first reconcile.
+
+        Until then, it is unknown where its NodeWright will come in the order of NodeWrights.
+        """
         return any(each.name not in self._looked for each in self._kinds.skyhooks.values())
 
     def begin(self) -> None:
@@ -92,7 +96,7 @@ class Mirroring:
         return await self._carry_out(outcome, source, current, LEGACY_POLICY, store, writes.POLICY, self._view.policies)
 
     def _policies_to_come(self) -> set[str]:
-        """Return the legacy policies that may still be mirrored, which excludes the rejected ones."""
+        """Return the legacy policies, except those for which a mirroring problem was reported."""
         refused = {name for kind, name in self._said if kind == legacy.POLICY_KIND}
         return {each.name for each in self._kinds.policies.values()} - refused
 
@@ -134,7 +138,10 @@ class Mirroring:
         return Result()
 
     async def _let_go(self, resource: Resource, source: LegacyObject, store: Store[Any]) -> None:
-        """Remove the old finalizer. Report a rejection on the object, because it blocks the deletion (MIG-1)."""
+        """Remove the old operator's finalizer.
+
+        Record an event if that is rejected, since deletion is blocked (MIG-1).
+        """
         try:
             await writes.remove_finalizer(self._client, store, source, resource)
         except (BadRequest, Forbidden, InternalError) as error:
@@ -191,7 +198,10 @@ class Mirroring:
     async def _moved(
         self, error: ApiError, current: Mirrored | None, new: Resource, name: str, cache: Store[Any]
     ) -> bool:
-        """Whether the patch failed because the mirror changed since it was read. An invalid patch also gets a 422."""
+        """Whether the patch failed because the mirror changed after it was read.
+
+        An invalid patch gets the same 422 response, so this reads the mirror again to tell the two apart.
+        """
         if current is None or not isinstance(error, Invalid):
             return False
         return cache.observe(await self._client.get(new, name)) is not current
@@ -201,7 +211,7 @@ class Mirroring:
         self._refusals.pop((kind, name), None)
 
     def _say(self, resource: Resource, source: LegacyObject, reason: str, text: str) -> None:
-        """Log the problem and record a Warning event, once while it lasts."""
+        """Log the problem and record a Warning event, unless the same problem was already reported for this object."""
         key, told = (resource.kind, source.name), (source.metadata.uid, text)
         if self._said.get(key) == told:
             return

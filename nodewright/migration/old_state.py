@@ -13,7 +13,7 @@ _entries = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 def taken_over(state: str) -> str:
-    """Convert legacy node state: normalize versions, and give each running `apply` a generation (CON-10).
+    """Convert legacy node state: normalize versions, and set `generation` on each `apply` in progress (CON-10).
 
     Without a generation, the entry would count as not started, and an uninstall would leave the package's files on the
     host.
@@ -34,8 +34,9 @@ def taken_over(state: str) -> str:
 def with_whole_versions(state: str) -> str:
     """Normalize the versions that the old operator accepted and admission now rejects (`1.2`, `v1.2.0`).
 
-    Such an entry gets the version that the spec must be corrected to, so that the state is readable and nothing runs
-    again. An existing entry for that version is newer and is kept. `null`, which Go writes for a nil map, becomes `{}`.
+    An entry gets the same version that the user must write in the corrected spec, so the state is readable and no stage
+    runs again. If an entry for the normalized version already exists, that entry is newer and is kept. `null`, which Go
+    writes for a nil map, becomes `{}`.
     """
     if state.strip() == "null":
         return "{}"
@@ -57,7 +58,7 @@ def with_whole_versions(state: str) -> str:
 
 
 def _whole(key: str) -> tuple[str, str] | None:
-    """Return the name and normalized version of an entry with a loose version, and None for any other entry."""
+    """Return the package name and normalized version if the entry's version needs normalizing, otherwise None."""
     name, _, version = key.partition("|")
     if len(version) > LONGEST_VERSION or is_version(version):
         return None

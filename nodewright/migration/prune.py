@@ -1,4 +1,7 @@
-"""Decides when and which legacy keys are removed. Until then, a rollback to the old operator is possible (MIG-5)."""
+"""Decides which legacy labels, annotations and conditions to remove from nodes, and when (MIG-5).
+
+A rollback to the old operator is possible until they are removed.
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
@@ -17,7 +20,10 @@ from nodewright.model.objects import Node, ObjectMeta
 
 
 def due_at(meta: ObjectMeta, delay: float) -> float | None:
-    """Return the Unix time at which an adopted CR's legacy keys are removed, or None without a valid stamp."""
+    """Return the Unix time at which to remove the NodeWright's legacy data: its adoption time plus `delay`.
+
+    Return None if the annotation with the adoption time is missing or invalid.
+    """
     text = meta.annotations.get(keys.LEGACY_MIGRATED_AT, "")
     try:
         moment = datetime.fromisoformat(text)
@@ -27,10 +33,11 @@ def due_at(meta: ObjectMeta, delay: float) -> float | None:
 
 
 def prune(node: Node, due: Collection[str], *, shared: bool) -> NodePlan | None:
-    """Return the plan that removes these CRs' legacy keys from the node, or None if it has none.
+    """Return the plan that removes the legacy data of the `due` NodeWrights from the node, or None if it has none.
 
-    Keys that belong to no CR (`ignore`, `autoTaint_`) are removed last: only if `shared` says that no CR is within its
-    delay, and the node has no key of a Skyhook that was never mirrored.
+    The `ignore` label and the `autoTaint_` annotations belong to no single NodeWright, so they are removed last. That
+    needs two things: `shared` is true, meaning that the cleanup delay of every NodeWright has passed, and the node has
+    no annotation of a Skyhook that was never mirrored.
     """
     annotations, labels = node.metadata.annotations, node.metadata.labels
     doomed = [key for cr in due for key in annotation_keys(cr) if key in annotations]
@@ -46,9 +53,10 @@ def prune(node: Node, due: Collection[str], *, shared: bool) -> NodePlan | None:
 
 
 def given_back(node: Node) -> Iterator[str]:
-    """Yield the deleted CRs that still have legacy keys on the node.
+    """Yield the deleted NodeWrights that still have legacy data on the node.
 
-    A deletion leaves the version annotation and the node state. A node that was only adopted may have no version.
+    A deleted NodeWright is recognized by the version annotation or the node state that it leaves behind. Both are
+    checked, because a node that was only adopted may have no version annotation.
     """
     left = (keys.VERSION_PREFIX, keys.NODE_STATE_PREFIX)
     annotations = node.metadata.annotations
@@ -58,7 +66,7 @@ def given_back(node: Node) -> Iterator[str]:
 
 
 def has_copies(node: Node, crs: Iterable[str]) -> bool:
-    """Whether the old operator would still find these CRs' keys on the node (what `rollback-check` asks)."""
+    """Whether the node still has a legacy annotation of any of these NodeWrights. `rollback-check` uses this."""
     annotations = node.metadata.annotations
     return any(key in annotations for cr in crs for key in annotation_keys(cr))
 

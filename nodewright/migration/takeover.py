@@ -1,8 +1,8 @@
-"""Waits for the old operator, adopts its nodes, and removes its keys after the cleanup delay (MIG-3 to MIG-5).
+"""Adopts the old operator's nodes once it is idle, and removes its data after the cleanup delay (MIG-3 to MIG-5).
 
-One reconcile handles all CRs, so each node is written once. It reads the nodes' keys, copies what is missing, and
-stamps a CR once nothing is missing. All progress is stored in the cluster, so the next reconcile continues after a
-crash.
+One reconcile handles all NodeWrights, so each node is written once. The reconcile copies the missing labels,
+annotations and conditions to the new prefix. When nothing is missing for a NodeWright, it annotates that NodeWright
+with the adoption time. All progress is stored in the cluster, so the next reconcile continues after a crash.
 """
 
 import logging
@@ -37,7 +37,7 @@ from nodewright.words import counted
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
 NODES_A_PASS: Final = 400
-"""A reconcile has a deadline, so the remaining nodes are left to the next one, which starts immediately."""
+"""The most nodes that one reconcile writes, to meet its deadline. The next reconcile starts immediately."""
 _AT_ONCE: Final = 0.01
 _RETRY: Final = Doubling(first=1.0, longest=60.0)
 _LONGEST_WAIT: Final = 3600.0
@@ -46,14 +46,14 @@ Change = Callable[[Node], NodePlan | None]
 
 
 class _Setback:
-    """The error that blocks a part of the work (empty if there is none), and its retry backoff."""
+    """The error that currently blocks adoption or cleanup (empty if there is none), and the backoff for retries."""
 
     def __init__(self, tell: Callable[[], None]) -> None:
         self._tell = tell
         self.text, self.tries = "", 0
 
     def again(self, text: str) -> Result:
-        """Record a failure and return when to retry. A new error is logged."""
+        """Record a failure and return when to retry. Log the error if it differs from the previous error."""
         self.tries += 1
         delay = _RETRY.after(self.tries)
         if text != self.text:
@@ -68,7 +68,7 @@ class _Setback:
 
 
 class Takeover:
-    """Adopts the nodes of all mirrored CRs, and later removes the legacy keys."""
+    """Adopts the nodes of all mirrored NodeWrights, and removes the legacy data after the cleanup delay."""
 
     def __init__(
         self,
@@ -92,12 +92,15 @@ class Takeover:
         self._pruned: set[str] = set()
         self._stamped_anew: set[str] = set()
         self._left_out = False
-        """Whether a reconcile may have skipped a node because of its legacy `ignore` label."""
+        """Whether a NodeWright's reconcile may have skipped a node because of the node's legacy `ignore` label."""
         self._adoption = _Setback(self._plan_all_again)
         self._cleanup = _Setback(lambda: None)
 
     def gate(self, meta: ObjectMeta, *, unseen: bool = False) -> MigrationHold:
-        """Return the restrictions on a reconcile of this CR. It reads only the stores. See `look` for `unseen`."""
+        """Return what the migration forbids in a reconcile of this NodeWright.
+
+        This reads only the caches. See `look` for the meaning of `unseen`.
+        """
         holding = hold.holders(self._kinds.skyhooks.values())
         late = frozenset() if holding else self._to_be_ignored(unseen=unseen)
         self._left_out = self._left_out or bool(late)
@@ -131,9 +134,10 @@ class Takeover:
         self._stamped_anew.clear()
 
     async def look(self, *, unseen: bool) -> Result:
-        """Reconcile once.
+        """Run one reconcile of adoption and cleanup.
 
-        With `unseen`, wait for a Skyhook that may still be mirrored, to write each node only once.
+        `unseen` means that a Skyhook may still get a mirror. Adoption waits in that case, so that each node is written
+        only once.
         """
         holding = hold.holders(self._kinds.skyhooks.values())
         self._tell_hold(holding)
@@ -157,7 +161,7 @@ class Takeover:
                 return waits[0]
         else:
             self._adoption.over()
-        # LIF-4: a CR whose adoption fails must not block the CRs that are already adopted.
+        # LIF-4: a NodeWright whose adoption fails must not block those that are already adopted.
         late = frozenset(name for name in adopted if self._latecomers.of(name))
         waits.append(await self._adopt_late(late) if late else await self._prune(mirrors))
         return _soonest(waits)
@@ -165,7 +169,7 @@ class Takeover:
     # --- hold ---------------------------------------------------------------------------------------------------------
 
     def _tell_hold(self, holding: tuple[Holder, ...]) -> None:
-        """Log each change of the hold, and emit events on blocking Skyhooks and held NodeWrights (MIG-3)."""
+        """Log changes in which Skyhooks block adoption, and emit events on them and on all NodeWrights (MIG-3)."""
         if holding != self._holding:
             if holding:
                 _log.info("%s; until %s", hold.reason(holding).text, hold.reason(holding).release)
@@ -200,7 +204,11 @@ class Takeover:
     # --- adoption -----------------------------------------------------------------------------------------------------
 
     async def _adopt(self, new: list[NodeWrightObject], adopted: frozenset[str]) -> Result:
-        """Copy the missing keys to all nodes, then label the ConfigMaps, then stamp the CRs, which unblocks them."""
+        """Adopt the nodes of the `new` NodeWrights.
+
+        First copy the legacy data on all nodes, then label the ConfigMaps. Last, annotate each NodeWright with the
+        adoption time, which lets its rollout start.
+        """
         kept = await self._claim(new)
         new = [each for each in new if each.metadata.name not in kept]
         if not new:
@@ -213,7 +221,7 @@ class Takeover:
 
         left = await self._write_nodes(change, self._adoption)
         if left is not None:
-            # LIF-4: a node that cannot be updated blocks only the CRs that have keys on it.
+            # LIF-4: a node that cannot be updated blocks only the NodeWrights that have legacy data on it.
             new = [each for each in new if self._adoption.text and self._has_all(each.metadata.name, change)]
             if not new:
                 return left
@@ -242,9 +250,9 @@ class Takeover:
         return Result(requeue_after=_AT_ONCE)
 
     async def _claim(self, crs: list[NodeWrightObject]) -> dict[str, str]:
-        """Set the finalizer before the first copy, so that a deletion cleans the nodes (CHG-11).
+        """Add the finalizer to each NodeWright, and return the errors by NodeWright name.
 
-        Return errors by CR.
+        This comes before any node is written, so that deleting the NodeWright cleans up its nodes (CHG-11).
         """
         refused: dict[str, str] = {}
         for each in crs:
@@ -257,7 +265,7 @@ class Takeover:
         return refused
 
     async def _at_work(self, crs: frozenset[str]) -> dict[str, str]:
-        """Return, by CR, a message about a legacy pod that is still running."""
+        """Return a message for each NodeWright that is blocked by a running pod of the old operator."""
         found = await writes.old_pods_at_work(self._client, crs, self._view.nodes.values())
         return {cr: pod.why for cr, pod in found.items()}
 
@@ -267,10 +275,10 @@ class Takeover:
         self._pruned.discard(cr.metadata.name)
 
     async def _adopt_late(self, crs: frozenset[str]) -> Result:
-        """Adopt the nodes that the old operator prepared during a rollback. Nothing is pruned before that.
+        """Adopt the nodes that the old operator prepared during a rollback. Cleanup waits until they are adopted.
 
-        The cleanup delay restarts. The new stamp is written first, because after the copy nothing shows that it is
-        needed.
+        The cleanup delay restarts from a new adoption time. That time is written first: once a node's data is copied,
+        nothing shows that the delay has to restart.
         """
         if fresh := self._latecomers.prepared & crs - self._stamped_anew:
             for each in list(self._view.nodewrights.values()):
@@ -312,7 +320,7 @@ class Takeover:
         due = frozenset(name for name, at in times.items() if at is not None and at <= now)
         later = [at - now for at in times.values() if at is not None and at > now]
         gone, waits = self._gone(), list[Result]()
-        if fresh := gone - self._pruned:  # first, because only the nodes record these CRs
+        if fresh := gone - self._pruned:  # first, because only the nodes record these NodeWrights
             waits += await self._prune_namespace(fresh)
             gone &= self._pruned
         if due or gone:
@@ -330,14 +338,14 @@ class Takeover:
         return Result(requeue_after=min(*later, _LONGEST_WAIT)) if later else Result()
 
     def _gone(self) -> frozenset[str]:
-        """Return the CRs that have legacy keys on nodes but no Skyhook or NodeWright. They cannot be rolled back."""
+        """Return the names that have legacy data on nodes but no Skyhook or NodeWright, so no rollback is possible."""
         found = frozenset(cr for node in self._view.nodes.values() for cr in given_back(node))
         return frozenset(
             cr for cr in found if self._view.nodewrights.get(cr) is None and self._kinds.skyhooks.get(cr) is None
         )
 
     async def _prune_namespace(self, fresh: frozenset[str]) -> list[Result]:
-        """Remove the legacy pods and labels of these CRs. Return a retry if a write failed."""
+        """Remove these NodeWrights' legacy pods and ConfigMap labels. Return when to retry if a write failed."""
         try:
             refused = await writes.delete_old_pods(self._client, fresh)
             refused |= await writes.remove_old_labels(self._client, self._view.namespace, fresh)

@@ -1,4 +1,4 @@
-"""The migration's writes other than to nodes: mirrors, stamps, finalizers, ConfigMaps and legacy pods.
+"""The migration's writes to everything but nodes: mirrors, adoption times, finalizers, ConfigMaps and legacy pods.
 
 Each write has preconditions. The only write to a legacy object removes its finalizer (MIG-1).
 """
@@ -77,7 +77,7 @@ class _Head(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class OldPod:
-    """A package pod of the old operator that still works on a host."""
+    """A package pod of the old operator that still has steps to run on a host."""
 
     namespace: str
     name: str
@@ -104,7 +104,10 @@ _list = msgspec.json.Decoder(_List)
 async def remove_finalizer(
     client: Client, store: Store[Any], source: legacy.LegacyObject, resource: Resource = SKYHOOK
 ) -> None:
-    """Remove the old finalizer from a deleted legacy object. If the object changed, its next event retries."""
+    """Remove the old operator's finalizer from a legacy object that is being deleted.
+
+    The patch fails if the object has changed. The watch event for that change causes a retry.
+    """
     meta = source.metadata
     place = meta.finalizers.index(legacy.FINALIZER)
     body = [
@@ -132,7 +135,7 @@ async def update_mirror(client: Client, resource: Resource, current: Mirrored, u
 
 
 async def claim(client: Client, cr: NodeWrightObject) -> bytes:
-    """Add our finalizer, so that the CR is not deleted before its keys are removed from the nodes (CHG-11)."""
+    """Add this operator's finalizer, so that the NodeWright is not deleted before its nodes are cleaned up (CHG-11)."""
     meta = cr.metadata
     body = [
         _test("/metadata/uid", meta.uid),
@@ -143,13 +146,16 @@ async def claim(client: Client, cr: NodeWrightObject) -> bytes:
 
 
 async def stamp(client: Client, name: str, uid: str, migrated_at: str) -> bytes:
-    """Annotate the CR with the time at which its nodes were adopted (MIG-4)."""
+    """Annotate the NodeWright with the time at which its nodes were adopted (MIG-4)."""
     body = {"metadata": {"uid": uid, "annotations": {keys.LEGACY_MIGRATED_AT: migrated_at}}}
     return await client.patch(NODEWRIGHT, name, body, PatchType.MERGE)
 
 
 async def label_config_maps(client: Client, namespace: str, crs: Collection[str]) -> dict[str, str]:
-    """Add the new label to these CRs' legacy per-node ConfigMaps (MIG-4). Return the rejections by CR."""
+    """Add the new label to these NodeWrights' legacy per-node ConfigMaps (MIG-4).
+
+    Return the rejections by NodeWright name.
+    """
     refused: dict[str, str] = {}
     for old in legacy.NODE_META_LABELS:
         for each in await _found(client, _CONFIG_MAP, namespace, old):
@@ -160,7 +166,10 @@ async def label_config_maps(client: Client, namespace: str, crs: Collection[str]
 
 
 async def remove_old_labels(client: Client, namespace: str, crs: Collection[str]) -> dict[str, str]:
-    """Remove the legacy label from these CRs' per-node ConfigMaps (MIG-5). Return the rejections by CR."""
+    """Remove the legacy label from these NodeWrights' per-node ConfigMaps (MIG-5).
+
+    Return the rejections by NodeWright name.
+    """
     refused: dict[str, str] = {}
     for old in legacy.NODE_META_LABELS:
         for each in await _found(client, _CONFIG_MAP, namespace, old):
@@ -170,9 +179,10 @@ async def remove_old_labels(client: Client, namespace: str, crs: Collection[str]
 
 
 async def old_pods_at_work(client: Client, crs: Collection[str], nodes: Iterable[Node]) -> dict[str, OldPod]:
-    """Return, by CR, a legacy package pod with steps left on these nodes. No stage may run beside it (MIG-4).
+    """Return, for each NodeWright, one pod of the old operator that still has steps to run on these nodes.
 
-    Nodes that are not Ready are ignored, because the status of their pods is never updated.
+    No stage may run while such a pod does (MIG-4). Nodes that are not Ready are ignored, because the status of their
+    pods is never updated.
     """
     ready = {node.name for node in nodes if _is_ready(node)}
     found: dict[str, OldPod] = {}
@@ -189,7 +199,10 @@ def _is_ready(node: Node) -> bool:
 
 
 async def delete_old_pods(client: Client, crs: Collection[str]) -> dict[str, str]:
-    """Delete these CRs' legacy package pods by UID, in all namespaces (MIG-5). Return the rejections by CR."""
+    """Delete these NodeWrights' legacy package pods by UID, in all namespaces (MIG-5).
+
+    Return the rejections by NodeWright name.
+    """
     refused: dict[str, str] = {}
     for each in await _found(client, _POD, None, legacy.LABEL_NAME):
         cr = each.labels[legacy.LABEL_NAME]
@@ -208,7 +221,7 @@ async def _found(client: Client, resource: Resource, namespace: str | None, labe
 
 
 async def _list_all(client: Client, resource: Resource, namespace: str | None, label: str) -> list[_Head]:
-    """List the objects with the label, in all namespaces if `namespace` is None. They are not watched."""
+    """List the objects with the label from the API server, in all namespaces if `namespace` is None."""
     found: list[_Head] = []
     continue_: str | None = None
     while True:

@@ -20,7 +20,10 @@ class _Version(msgspec.Struct, rename="camel"):
 
 
 async def warn_if_unsupported(client: Client) -> None:
-    """Log one warning for an old API server. Waits for a server that is unavailable; never raises for its response."""
+    """Log one warning if the API server's version is too old.
+
+    This retries while the server is unreachable. An error response or an unreadable version raises nothing.
+    """
     version = await _server_version(client)
     found = re.match(r"v?(\d+)\.(\d+)", version)
     if found is not None and (int(found[1]), int(found[2])) < OLDEST_SUPPORTED:

@@ -210,7 +210,10 @@ def _lone_files(environment: Mapping[str, str]) -> list[str]:
 
 
 def _shared_ports(settings: Settings, *, unknown: Container[str]) -> list[str]:
-    """Return an error for each pair of servers on one port, including default ports. Skips `unknown` variables."""
+    """Return an error for each pair of servers that use the same port, even if the port is a default.
+
+    Variables in `unknown` are skipped, because their values could not be parsed.
+    """
     served = {
         "METRICS_PORT": settings.metrics_address,
         "PROBE_PORT": settings.probe_address,

@@ -1,7 +1,7 @@
 """Connects the operator's parts and runs them. No other module imports all of them.
 
-Probes, metrics and the event recorder start first, then the caches. The controller and its writers run while the lease
-is held. A standby runs everything else, so it takes over with warm caches.
+Probes, metrics and the event recorder start first, then the caches. The controller and its writers run only while this
+process holds the leader lease. A standby runs everything else, so it takes over with warm caches.
 """
 
 import gc
@@ -90,7 +90,7 @@ async def run(settings: Settings, *, kubeconfig: Path | None = None, context: st
 
 
 async def operate(settings: Settings, config: ClientConfig) -> int:
-    """Run the operator against the API server of `config`; 0 after a clean stop, 1 after a failure."""
+    """Run the operator against the API server of `config`. Return 0 after a clean stop, or 1 after a failure."""
     clock, version = SystemClock(), nodewright.__version__
     metrics = RuntimeMetrics(clock=clock)
     tracing = set_up_tracing(service_name=SERVICE_NAME, service_version=version, service_instance=_identity())
@@ -115,7 +115,10 @@ async def operate(settings: Settings, config: ClientConfig) -> int:
 
 
 def linger_of(settings: Settings, environment: Mapping[str, str]) -> float:
-    """Return how long webhooks keep serving after shutdown begins, so that the Service can drop the pod (trap 45)."""
+    """Return how many seconds the webhooks keep serving after shutdown begins.
+
+    This gives Kubernetes time to remove the pod from the Service's endpoints (trap 45).
+    """
     is_dialled = settings.enable_webhooks and settings.webhook_address is not None
     return LINGER_SECONDS if is_dialled and "KUBERNETES_SERVICE_HOST" in environment else 0.0
 
@@ -125,9 +128,9 @@ class Outside:
     """The operator's external dependencies. A simulation supplies its own API server and clock."""
 
     reader: Client
-    """The client for reads and for writes that need no lease. It has no fence."""
+    """The client for reads, and for writes that do not require leadership. It never checks the lease."""
     writer: Client
-    """The leader's client. It checks the elector's fence before each write."""
+    """The client for the leader's writes. Before each write, it checks that this process still holds the lease."""
     metrics: RuntimeMetrics
     tracing: Tracing
     clock: Clock
@@ -140,9 +143,9 @@ class Outside:
     large_rollout: int = 0
     """Ignored; accepted for callers of earlier releases."""
     events: EventSink | None = None
-    """Where the events of rollouts go instead of to the API server."""
+    """If set, receives the events of rollouts in place of the API server."""
     calls_hooks: bool = True
-    """False in `simulate`, which assumes that every hook allows (HOK-8)."""
+    """Whether hooks are called. False in `simulate`, which assumes that every hook allows the rollout (HOK-8)."""
 
 
 async def serve(
@@ -154,7 +157,7 @@ async def serve(
     linger: float = 0.0,
     exit_process: Callable[[int], object] = os._exit,
 ) -> int:
-    """Run the operator until it is told to stop; 0 after a clean stop, 1 after a failure."""
+    """Run the operator until it is stopped. Return 0 after a clean stop, or 1 after a failure."""
     manager = Manager(
         outside.clock, elector=elector, handle_signals=handle_signals, linger=linger, exit_process=exit_process
     )
@@ -227,7 +230,7 @@ def _add_leading(
     recorder: EventRecorder,
     outside: Outside,
 ) -> None:
-    """Add the parts that plan and write, and the standby that keeps them warm."""
+    """Add the leader's components, which plan and write, and the task that warms the engine's cache on a standby."""
     clock, tracer = outside.clock, outside.tracing.tracer(SERVICE_NAME)
     domain = DomainMetrics(
         outside.metrics.registry, publish_legacy=settings.publish_legacy_metrics, clock=outside.clock
@@ -405,7 +408,7 @@ class Leading:
         self.is_running = False
 
     async def run(self) -> None:
-        """Plan and write until cancelled; then write the statuses that wait, if the lease still allows it."""
+        """Plan and write until cancelled. Then write the pending statuses, if this process still holds the lease."""
         await catch_up(self._reader, self._stores)
         for name in list(self._stores.nodewrights.keys()):
             self._controller.queue.add(name, trigger="leading")
@@ -431,5 +434,5 @@ class _Settled:
     """Runs gc.freeze() after the caches have synced: their objects live as long as the process."""
 
     async def run(self) -> None:
-        """Move what is cached out of the garbage collector's reach."""
+        """Exclude the cached objects from future garbage collections."""
         settle_garbage_collector()

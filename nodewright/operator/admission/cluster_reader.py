@@ -1,4 +1,4 @@
-"""Cluster state for admission: this replica's caches, and a live read for a policy they lack (ADM-24)."""
+"""Gives admission the cluster's state from this replica's caches. An uncached policy is read live (ADM-24)."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
@@ -16,7 +16,7 @@ class Reader(Protocol):
     """The client method that `ClusterReader` uses."""
 
     async def get(self, resource: Resource, name: str, *, timeout: float) -> bytes:  # noqa: ASYNC109
-        """Read one object, live."""
+        """Read one object from the API server."""
 
 
 _LIVE_SECONDS = 4.0
@@ -37,11 +37,14 @@ class ClusterReader:
         self._clock = clock
 
     async def wait_synced(self) -> None:
-        """Wait until the caches have synced. The review's timeout bounds the wait."""
+        """Wait until the caches have synced. The timeout of the admission request limits the wait."""
         await self._synced()
 
     async def wait_settled(self) -> None:
-        """Also wait half a second for writes made just before the review. Use it only for rare reviews."""
+        """Wait until the caches have synced, then half a second more so that they show very recent writes.
+
+        This delays the response, so use it only for rare admission requests.
+        """
         await self._synced()
         await self._clock.sleep(_LAG_SECONDS)
 

@@ -18,7 +18,7 @@ VALIDATE_LEGACY_POLICY: Final = "/validate-legacy-deploymentpolicy"
 
 
 def register(webhooks: Webhooks, kinds: LegacyKinds, *, settled: Callable[[], Awaitable[None]]) -> None:
-    """Add the handlers of both legacy kinds. `settled` waits for the caches to see writes made just before."""
+    """Add the handlers of both legacy kinds. `settled` waits until the caches show very recent writes."""
     judge = LegacyValidator(kinds, settled).judge
     paths = {legacy.SKYHOOK_KIND: VALIDATE_SKYHOOK, legacy.POLICY_KIND: VALIDATE_LEGACY_POLICY}
     for kind, path in paths.items():

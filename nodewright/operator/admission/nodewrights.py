@@ -61,9 +61,9 @@ class NodeWrightValidator:
         return answer(request, faults, warnings)
 
     async def _policy_faults(self, spec: NodeWrightSpec, before: NodeWrightSpec | None) -> list[Fault]:
-        """Check that the policy exists, on create and when the reference changes (ADM-2).
+        """Check that the DeploymentPolicy exists, on create and when `spec.deploymentPolicy` changes (ADM-2).
 
-        A policy that is not cached is read live, since both objects may come from one file (ADM-24).
+        A policy that is not cached is read live, since the same `kubectl apply` may have just created it (ADM-24).
         """
         name = spec.deployment_policy
         if not name or (before is not None and before.deployment_policy == name):

@@ -10,7 +10,7 @@ from nodewright.api.warnings import WarningSettings, warn_nodewright
 
 
 class Verdict:
-    """One spec, given as JSON and validated on demand. An absent or null spec is an empty one."""
+    """Validates one NodeWright spec, given as JSON, on demand. An absent or null spec counts as empty."""
 
     def __init__(self, found: bytes | None, settings: WarningSettings) -> None:
         if found is None or bytes(found) == b"null":
@@ -20,10 +20,10 @@ class Verdict:
 
     @cached_property
     def faults(self) -> Sequence[Fault]:
-        """All validation errors. Those that only follow from a type error are omitted."""
+        """All validation errors, except errors that are only a consequence of a type error."""
         return merge_faults(self._shape, validate_nodewright(self.spec))
 
     @cached_property
     def warnings(self) -> Sequence[Fault]:
-        """The warnings; none for a spec with type errors, whose unreadable fields would look missing."""
+        """The warnings. A spec with type errors gets none, because its unreadable fields would look missing."""
         return [] if self._shape else warn_nodewright(self.spec, labels={}, annotations={}, settings=self._settings)

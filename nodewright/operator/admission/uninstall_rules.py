@@ -1,6 +1,7 @@
-"""Checks a change of packages against the nodes that have them: errors (ADM-18) and warnings (ADM-20).
+"""Checks changes to `spec.packages` against what is installed on the nodes: errors (ADM-18) and warnings (ADM-20).
 
-The functions are pure. A node with unreadable state counts as having every package, so that none is left behind.
+The functions are pure. A node with unreadable state counts as having every package, so that no package is left on it by
+mistake.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -16,7 +17,7 @@ from nodewright.model.objects import Node
 
 @dataclass(frozen=True, slots=True)
 class Holders:
-    """Which nodes have entries of which package of one NodeWright."""
+    """For each package of one NodeWright, the nodes that have an entry for the package in their node state."""
 
     entries: Mapping[str, Mapping[str, tuple[Entry, ...]]]
     """By package, then by node."""
@@ -24,7 +25,7 @@ class Holders:
     """Nodes whose node state cannot be read."""
 
     def of(self, package: str, *, among: Callable[[str], bool] = lambda _: True) -> list[str]:
-        """Names of the nodes that have an entry of the package, or may have one, sorted."""
+        """Return the sorted names of the nodes that have an entry for the package, or whose state is unreadable."""
         found = {*self.entries.get(package, {}), *self.unreadable}
         return sorted(name for name in found if among(name))
 
@@ -37,7 +38,10 @@ class Holders:
 
 
 def holders(cr: str, nodes: Collection[Node]) -> Holders:
-    """Read the state of all nodes. Markers are skipped, since no uninstall removes them (LIF-10)."""
+    """Find the nodes that have each package of the NodeWright.
+
+    Entries in the state `unknown` are only markers. They are skipped, since no uninstall removes them (LIF-10).
+    """
     key = node_state_key(cr)
     entries: dict[str, dict[str, tuple[Entry, ...]]] = {}
     unreadable = []
@@ -60,9 +64,10 @@ def holders(cr: str, nodes: Collection[Node]) -> Holders:
 def update_faults(
     old: NodeWrightSpec, new: NodeWrightSpec, held: Holders, nodes: Mapping[str, Node]
 ) -> Iterator[Fault]:
-    """Yield the errors of an update to packages that can be uninstalled (ADM-18).
+    """Yield an error for each package removal or version change that must wait for an uninstall (ADM-18).
 
-    Nodes that left the selection are ignored: they keep their entries, and no uninstall reaches them (CHG-7).
+    Nodes that the NodeWright no longer selects are ignored: they keep their entries, and no uninstall runs on them
+    (CHG-7).
     """
 
     def selected(name: str) -> bool:

@@ -1,7 +1,7 @@
-"""The PodDisruptionBudgets that a reboot has to honor, and the pods that they cover (SAF-12).
+"""Watches the PodDisruptionBudgets that a reboot has to honor, and the pods that they cover (SAF-12).
 
-A watch starts when a node's drain first needs it, and ends when no draining node does. There is one for the budgets of
-each namespace, and one for the pods of each budget that covers a pod on a draining node.
+A watch starts when a node's drain first needs it, and ends when no draining node needs it. One watch lists the budgets
+of each namespace. Another lists the pods of each budget that covers a pod on a draining node.
 """
 
 import math
@@ -29,7 +29,7 @@ LIST_SECONDS: Final = 20.0
 def covering(
     budgets: Iterable[DisruptionBudget], pods: Collection[WorkloadPod]
 ) -> list[tuple[DisruptionBudget, LabelSelector]]:
-    """The budgets that cover any of the pods, by key, each with its selector."""
+    """Return each PodDisruptionBudget that covers any of the pods, with its selector, sorted by namespace and name."""
     found = []
     for budget in sorted(budgets, key=lambda each: each.metadata.key):
         if budget.spec.selector is None:
@@ -46,7 +46,7 @@ def _selector(encoded: bytes) -> LabelSelector:
 
 
 class BudgetWatches:
-    """Watches budgets on demand. `changed(nodes)` is called when the budgets of these nodes may have changed."""
+    """Watches PodDisruptionBudgets on demand. `changed(nodes)` is called when those nodes' budgets may have changed."""
 
     def __init__(self, client: Client, *, clock: Clock, changed: Callable[[Iterable[str]], None]) -> None:
         self._client = client
@@ -61,12 +61,12 @@ class BudgetWatches:
         self._pods = InformerSet(self._watch_pods, synced=self._pods_changed)
 
     def start(self, group: TaskGroup) -> None:
-        """Watch in tasks of `group` from now on."""
+        """Enable the watches. Each runs as a task in `group`."""
         self._budgets.start(group)
         self._pods.start(group)
 
     def stop(self) -> None:
-        """Forget everything."""
+        """Stop all watches and clear the cached data."""
         self._budgets.stop()
         self._pods.stop()
         for kept in (self._namespaces_of, self._selections_of, self._started, self._healthy):
@@ -82,11 +82,14 @@ class BudgetWatches:
         self._healthy = {key: counts for key, counts in self._healthy.items() if self._pods.store(key) is not None}
 
     def covered_nodes(self) -> list[str]:
-        """The drained nodes with a pod under a budget."""
+        """Return the draining nodes that have a pod covered by a PodDisruptionBudget."""
         return [node for node, selections in self._selections_of.items() if selections]
 
     def of(self, node: str, pods: Collection[WorkloadPod]) -> list[BudgetView] | None:
-        """The budgets that cover any of these pods of the node; None until they and their pods are known."""
+        """Return the PodDisruptionBudgets that cover any of these pods on the node.
+
+        Return None until the budgets and the pods that they cover have been listed.
+        """
         namespaces = frozenset(pod.metadata.namespace for pod in pods)
         _demand(self._budgets, self._namespaces_of, node, namespaces)
         stores = [store for name in namespaces if (store := self._budgets.store(name)) is not None]

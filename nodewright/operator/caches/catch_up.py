@@ -1,8 +1,11 @@
-"""Reads NodeWrights and their policies live before a new leader plans anything (LIF-2).
+"""Reads NodeWrights and their policies from the API server before a new leader plans anything (LIF-2).
 
-Write preconditions prove that a node or Job is as the plan saw it, but nothing proves that for a spec: a standby with a
-lagging watch would act on an outdated spec or budget. These objects are few, so one list of each kind is enough. If a
-MaintenancePolicy exists the Nodes are read too, since a claim missing from the cache would be granted twice (BUD-8).
+Write preconditions prove that a node or Job is as the plan saw it, but nothing proves that for a spec. A new leader
+whose watch lags would therefore act on an outdated spec or budget. These objects are few, so one list of each kind is
+enough.
+
+If a MaintenancePolicy exists, the Nodes are read too. Nodes record which part of its budget is in use, so a stale Node
+cache would let the same part be used twice (BUD-8).
 """
 
 import logging
@@ -28,7 +31,7 @@ class Lister(Protocol):
     """The client method that `catch_up` uses."""
 
     async def list(self, resource: Resource, *, limit: int | None = None, continue_: str | None = None) -> bytes:
-        """The collection as it is now, or one page of it."""
+        """List the resource from the API server, in full or one page at a time."""
 
 
 class _Meta(msgspec.Struct, frozen=True):
@@ -84,7 +87,7 @@ async def _catch_up(client: Lister, resource: Resource, store: Store[Any]) -> No
 
 
 async def _listed(client: Lister, resource: Resource) -> AsyncIterator[msgspec.Raw]:
-    """Yield all objects: Nodes in pages, since they are many, and no MaintenancePolicy if its CRD is missing."""
+    """Yield all objects of the resource. Nodes are listed in pages. A missing MaintenancePolicy CRD is no error."""
     token = None
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Watches the pods that health checks name: one watch for each namespace and selector, while a rollout needs it."""
+"""Watches the pods that health checks select, with one watch for each namespace and selector that a rollout needs."""
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from typing import Any, Final
@@ -20,7 +20,10 @@ _BY_NODE: Final = "node"
 
 
 class CheckedPodWatches:
-    """The pods of `pod` checks. A change triggers only the NodeWrights that are checking the pod's node."""
+    """Watches the pods that `pod` health checks select.
+
+    A pod's change enqueues only the NodeWrights that are checking its node.
+    """
 
     def __init__(self, client: Client, *, clock: Clock, changed: Callable[[str], None]) -> None:
         self._client = client
@@ -30,16 +33,19 @@ class CheckedPodWatches:
         self._informers = InformerSet(self._informer, synced=self._synced)
 
     def start(self, group: TaskGroup) -> None:
-        """Watch in tasks of `group` from now on."""
+        """Enable the watches. Each runs as a task in `group`."""
         self._informers.start(group)
 
     def stop(self) -> None:
-        """Forget everything."""
+        """Stop all watches and clear the cached data."""
         self._informers.stop()
         self._wanted.clear()
 
     def follow(self, cr: CR, plan: Plan) -> None:
-        """Watch what the plan needs. A watch lasts until all nodes are complete, so that batches share one list."""
+        """Watch the pods that the NodeWright's health checks select.
+
+        A watch lasts until all nodes are complete, so that the pods are not listed again for each batch.
+        """
         if plan.is_partial:
             return
         health = cr.spec.health if cr.spec is not None and not cr.faults else None
@@ -55,7 +61,7 @@ class CheckedPodWatches:
             self._update()
 
     def on_node(self, query: PodQuery, node: str) -> Sequence[CheckedPod] | None:
-        """The pods of a query on a node; None until they are known."""
+        """Return the pods on the node that match the query, or None until they have been listed."""
         store = self._informers.store(_key(query))
         return None if store is None else store.by_index(_BY_NODE, node)
 

@@ -1,7 +1,7 @@
 """Keeps ConfigMap data as digests, to detect changes in thousands of node metadata ConfigMaps cheaply (CON-16).
 
-The `data` of a `DigestedConfigMap` has readable keys, and equals a plain map exactly when the values are the same.
-`workloads.configmaps.differs` therefore works on it unchanged.
+The `data` of a `DigestedConfigMap` keeps its keys. It compares equal to a plain map exactly when the original values
+are the same, so `workloads.configmaps.differs` needs no special case for it.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ _DIGEST_BYTES = 12
 
 
 class Digests(dict[str, str]):
-    """Key to digest; compares equal to a map with the same keys whose texts have these digests."""
+    """Maps each key to the digest of its value. It compares equal to a plain map that has the original values."""
 
     __slots__ = ()
 

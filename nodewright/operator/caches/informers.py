@@ -113,7 +113,7 @@ def empty_stores(namespace: str) -> Stores:
 
 
 def add_indexes(stores: Stores) -> None:
-    """Index by CR, and Jobs and pods by CR and node label (CON-14)."""
+    """Add the indexes that look up Jobs, pods and ConfigMaps by NodeWright and by node (CON-14)."""
     stores.jobs.add_index(BY_CR, by_cr)
     stores.jobs.add_index(BY_CR_AND_NODE, by_cr_and_node)
     stores.jobs.add_index(BY_NODE, by_node)

@@ -1,6 +1,6 @@
-"""Finds the pods that an annotation protects, by listing the pods of single nodes (WRK-7).
+"""Finds the pods that are protected by an annotation, by listing the pods of individual nodes (WRK-7).
 
-No selector matches annotations, and a watch for each deferred node would not scale.
+A selector cannot match annotations, and a watch for each node that waits for such pods would not scale.
 """
 
 import logging
@@ -34,9 +34,10 @@ class _Wanted:
 
 
 class PodLists:
-    """Lists the pods of each wanted node now and every five minutes. `changed(cr)` reports a new result.
+    """Lists the pods of each requested node, immediately and then every five minutes.
 
-    NodeWrights share no results: one that asks for a node again must not get a list from before its cordon.
+    `changed(cr)` is called when a result changes. Each NodeWright gets its own lists, so that a NodeWright that asks
+    again after cordoning a node never gets a list from before the cordon.
     """
 
     def __init__(self, client: Client, *, changed: Callable[[str], None]) -> None:
@@ -47,17 +48,17 @@ class PodLists:
         self._wanted: dict[str, _Wanted] = {}
 
     def start(self, group: TaskGroup) -> None:
-        """List in tasks of `group` from now on."""
+        """Enable listing. Each node is listed by a task in `group`."""
         self._group = group
 
     def stop(self) -> None:
-        """Forget everything."""
+        """Stop listing and drop all results."""
         for cr in list(self._wanted):
             self.want(cr, frozenset())
         self._group = None
 
     def want(self, cr: str, nodes: frozenset[str]) -> None:
-        """List exactly these nodes for the NodeWright."""
+        """Set the nodes whose pods are listed for the NodeWright, and stop listing its other nodes."""
         if self._group is None:
             return
         wanted = self._wanted.setdefault(cr, _Wanted())

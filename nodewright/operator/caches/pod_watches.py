@@ -1,8 +1,9 @@
 """Watches workload pods: those on draining nodes, and those that match `podNonInterruptLabels` (INT-4, INT-5).
 
-The operator never watches all pods. Each draining node has a watch by field selector, and each distinct label selector
-has one, for as long as a plan needs it. If too many nodes are draining, those whose drains cannot finish take turns,
-and their pods count as last seen. The watches run on the leader, and a change enqueues the affected NodeWrights.
+The operator never watches all pods. It runs one watch for each draining node and one for each distinct label selector,
+for as long as a plan needs them. If too many nodes are draining, the nodes whose drains cannot finish are watched in
+rotation. While a node is not watched, its last known pods are used. The watches run on the leader, and a change
+enqueues the affected NodeWrights.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
@@ -33,9 +34,10 @@ Enqueue = Callable[[str, bool], None]
 
 
 class PodWatches:
-    """The pods that drains depend on. `has_asked(uid)` returns whether the operator requested a pod's eviction.
+    """Watches the pods that drains depend on.
 
-    `budgets` and `volumes` look up what a reboot depends on, for as long as a node's pods are watched.
+    `has_asked(uid)` returns whether the operator requested a pod's eviction. While a node's pods are watched, `budgets`
+    and `volumes` look up the PodDisruptionBudgets and volumes that its reboot depends on.
     """
 
     def __init__(
@@ -66,7 +68,7 @@ class PodWatches:
         self.checked = CheckedPodWatches(client, clock=clock, changed=lambda cr: enqueue(cr, True))
 
     def start(self, group: TaskGroup) -> None:
-        """Watch in tasks of `group` from now on."""
+        """Enable the watches. Each runs as a task in `group`."""
         self._by_node.start(group)
         self._by_selector.start(group)
         self.budgets.start(group)
@@ -75,7 +77,7 @@ class PodWatches:
         self.checked.start(group)
 
     def stop(self) -> None:
-        """Forget everything."""
+        """Stop all watches and clear the cached data."""
         self._by_node.stop()
         self._by_selector.stop()
         self.budgets.stop()
@@ -105,7 +107,7 @@ class PodWatches:
         self._ask(cr for cr, drained in self._nodes_of.items() if not changed.isdisjoint(drained))
 
     def want_selector(self, cr: str, query: str) -> None:
-        """Set the label selector of the NodeWright's protected pods. An empty one protects none."""
+        """Set the label selector of the NodeWright's protected pods. An empty selector protects no pod."""
         if self._selector_of.get(cr, "") == query:
             return
         self._selector_of[cr] = query
@@ -115,7 +117,7 @@ class PodWatches:
         self._by_selector.want(wanted)
 
     def forget(self, cr: str) -> None:
-        """Drop a deleted NodeWright."""
+        """Stop the watches that only this deleted NodeWright needed."""
         self.want_nodes(cr, frozenset())
         self.want_selector(cr, "")
         self.lists.want(cr, frozenset())
@@ -136,7 +138,10 @@ class PodWatches:
         return kept
 
     def protected(self, query: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-        """Return the selector's pending and running pods by node, or None until listed. Reused until a pod changes."""
+        """Return the pending and running pods that match the selector, by node, or None until they are listed.
+
+        The same mapping is returned until a pod changes.
+        """
         if not query:
             return _NONE
         store = self._by_selector.store(query)
@@ -165,19 +170,23 @@ class PodWatches:
         return informer
 
     def _concerns_drains(self, change: Change[WorkloadPod]) -> bool:
-        """Whether the change affects a drain. Stage pods come and go on a drained node, and do not."""
+        """Whether the pod's change affects a drain. Changes to the operator's own stage pods do not."""
         seen = (pod for pod in (change.old, change.new) if pod is not None)
         return _matters(change) and not all(concerns_no_drain(pod, self._namespace) for pod in seen)
 
     def _is_expected(self, change: Change[WorkloadPod]) -> bool:
-        """Whether the only change is that a pod we evicted began to terminate. Its drain continues once it is gone.
+        """Whether the only change is that a pod that the operator evicted began to terminate.
 
-        A pod that another client deletes may be the one that kept the drain from starting (INT-5).
+        That is not urgent, because the drain continues only when the pod is gone. A deletion by another client is
+        urgent: that pod may have kept the drain from starting (INT-5).
         """
         return change.new is not None and _only_going(change) and self._has_asked(change.new.metadata.uid)
 
     def _rests(self, node: str) -> bool:
-        """Whether the node is certainly not drained, so that a stale view of it cannot start an interrupt."""
+        """Whether the node's watch may be paused, because the node still has a pod that blocks its drain.
+
+        The last known pods then show an unfinished drain, so stale data cannot start an interrupt.
+        """
         pods = self.of_node(node) or ()
         if not self._is_undrained(pods):
             return False

@@ -1,8 +1,8 @@
-"""The reboots in progress, of all NodeWrights, and the last check before another one starts (SAF-12).
+"""Tracks the reboots in progress across all NodeWrights, and makes the last check before a reboot starts (SAF-12).
 
-A plan decides node by node, and several NodeWrights write concurrently, so two plans can rely on the same allowance of
-a budget. `Reboots.admit` therefore repeats the check right before a node's writes, and counts the node as rebooting
-from then on. After a restart of the operator the reboot Jobs alone show which nodes are rebooting.
+A plan decides node by node, and several NodeWrights write concurrently. Two plans can therefore both count on the same
+disruption that a PodDisruptionBudget allows. `Reboots.admit` repeats the check right before a node's writes, and counts
+the node as rebooting from then on. After the operator restarts, the reboot Jobs alone show which nodes are rebooting.
 """
 
 import math
@@ -24,7 +24,7 @@ from nodewright.operator.caches.informers import BY_REBOOT, REBOOT, Stores
 from nodewright.operator.caches.pod_watches import PodWatches
 
 IN_DOUBT_SECONDS: Final = 30.0
-"""How long a node counts as rebooting after its writes failed. Its Job may have been created without a response."""
+"""How long a node counts as rebooting after its writes failed. The reboot Job may exist if a response was lost."""
 
 
 def rebooting_nodes(stores: Stores) -> set[str]:
@@ -36,7 +36,7 @@ def rebooting_nodes(stores: Stores) -> set[str]:
 
 
 class Reboots:
-    """The operator's `RebootInputs`. Create it once: the stores keep their subscribers."""
+    """Implements `RebootInputs` from the caches. Create only one: its store subscriptions are never removed."""
 
     def __init__(self, stores: Stores, pods: PodWatches) -> None:
         self._stores = stores
@@ -48,11 +48,11 @@ class Reboots:
         stores.nodes.subscribe(self._node_changed)
 
     def budgets(self, node: str, pods: Collection[WorkloadPod]) -> Collection[BudgetView] | None:
-        """See `RebootInputs`."""
+        """Return the PodDisruptionBudgets that cover these pods of the node, or None until they are known."""
         return self._pods.budgets.of(node, pods)
 
     def rebooting(self) -> Collection[str]:
-        """See `RebootInputs`."""
+        """Return the nodes that are rebooting, including those whose reboot Job is being created."""
         if self._by_jobs is None:
             self._by_jobs = rebooting_nodes(self._stores)
         now = anyio.current_time()
@@ -60,12 +60,12 @@ class Reboots:
         return self._by_jobs | self._starting.keys()
 
     def volumes(self, node: str, claims: Collection[str]) -> Mapping[str, str] | None:
-        """See `RebootInputs`."""
+        """Return the volume name for each of these PersistentVolumeClaims, or None until all are known."""
         return self._pods.volumes.of(node, claims)
 
     @contextmanager
     def admit(self, cr: CR, plan: NodePlan) -> Iterator[bool]:
-        """Yield whether the node's writes may proceed. It is False only for a reboot that has to wait."""
+        """Yield whether the node's writes may proceed: False only if they would start a reboot that has to wait."""
         node = plan.node.name
         if cr.spec is None or not any(map(_reboots, plan.creates)):
             yield True
@@ -115,7 +115,7 @@ def _boot(node: Node) -> tuple[str, bool]:
 
 
 def _node_of(stores: Stores, job: Job) -> Node | None:
-    """The Job's node. The label holds its name, or a digest of a name that is too long for a label."""
+    """Return the Job's node. The Job's label has the node's name, or a digest if the name is too long for a label."""
     label = job.metadata.labels.get(keys.LABEL_NODE, "")
     if (node := stores.nodes.get(label)) is not None:
         return node

@@ -1,7 +1,7 @@
 """Builds the `Snapshot` of a reconcile from the stores, with parsed NodeWrights and policies.
 
-The engine memoizes by the identity of the spec, so a spec is parsed again only when its bytes change. Status writes,
-annotations and the generation bump of a deletion all keep the same object.
+The engine caches its results by the identity of the parsed spec, so a spec is parsed again only when its bytes change.
+The parsed spec stays the same object when the status or annotations change, or when a deletion raises the generation.
 """
 
 from collections.abc import Container, Mapping
@@ -48,7 +48,7 @@ class Catalog:
         self._maintenance: dict[tuple[str, str, bytes], Maintenance] = {}
 
     def cr(self, name: str) -> CR | None:
-        """Return the current NodeWright of that name. It is the same object until the NodeWright changes."""
+        """Return the parsed NodeWright with this name, or None. The object is reused until the NodeWright changes."""
         source = self._stores.nodewrights.get(name)
         if source is None:
             self._crs.pop(name, None)
@@ -62,14 +62,14 @@ class Catalog:
         return held.cr
 
     def crs(self) -> list[CR]:
-        """All CRs, by name."""
+        """Return all NodeWrights, sorted by name."""
         names = sorted(self._stores.nodewrights.keys())
         for gone in self._crs.keys() - set(names):
             del self._crs[gone]
         return [cr for name in names if (cr := self.cr(name)) is not None]
 
     def policies(self) -> Mapping[str, Policy]:
-        """All policies by name; an unchanged one is the same object."""
+        """Return all DeploymentPolicies by name. A parsed policy is reused until its spec changes."""
         present = {source.metadata.name: source for source in self._stores.policies.values()}
         for gone in self._policies.keys() - present.keys():
             del self._policies[gone]
@@ -84,7 +84,7 @@ class Catalog:
         return {name: held.policy for name, held in self._policies.items()}
 
     def maintenance(self) -> tuple[Maintenance, ...]:
-        """All MaintenancePolicies by name; one with an unchanged spec is the same object."""
+        """Return all MaintenancePolicies, sorted by name. A parsed policy is reused until its spec changes."""
         parsed = {}
         for source in sorted(self._stores.maintenance.values(), key=lambda each: each.metadata.name):
             meta = source.metadata
@@ -221,7 +221,10 @@ class Snapshots:
         listed_pods: Mapping[str, tuple[str, ...]] | None = None,
         rivals: Rivals | None = None,
     ) -> Snapshot:
-        """Return the snapshot for `cr`. Its `nodes` and `objects` are live views, so plan without awaiting."""
+        """Return the snapshot for `cr`.
+
+        Its `nodes` and `objects` are live views of the stores, so do not await between this call and planning.
+        """
         return Snapshot(
             cr=cr,
             crs=self._catalog.crs(),

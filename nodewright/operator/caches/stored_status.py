@@ -1,4 +1,7 @@
-"""A stored status, decoded lazily by field: a reconcile reads only a little of up to a megabyte (LIF-1)."""
+"""Decodes a stored status one field at a time, on demand (LIF-1).
+
+A status can be a megabyte in size, and a reconcile reads only a few of its fields.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -21,7 +21,10 @@ _NEVER_ATTACHED: Final = frozenset({"local", "hostPath", "nfs"})
 
 
 class VolumeNames:
-    """Looks claims up on demand. `changed(nodes)` is called when all claims that a node asked for are known."""
+    """Looks up the volumes of PersistentVolumeClaims on demand.
+
+    `changed(nodes)` is called when all the lookups for a node have finished.
+    """
 
     def __init__(self, client: Client, *, changed: Callable[[Iterable[str]], None]) -> None:
         self._client = client
@@ -32,20 +35,20 @@ class VolumeNames:
         """Volume names by node and claim. None while the claim is being read; empty if it attaches no volume."""
 
     def start(self, group: TaskGroup) -> None:
-        """Read in tasks of `group` from now on."""
+        """Enable lookups. Each runs as a task in `group`."""
         self._group = group
 
     def stop(self) -> None:
-        """Forget everything."""
+        """Stop starting lookups and drop all results."""
         self._group = None
         self._names.clear()
 
     def keep(self, nodes: Collection[str]) -> None:
-        """Forget the claims of all other nodes."""
+        """Keep the results for these nodes, and drop the results for all other nodes."""
         self._names = {node: names for node, names in self._names.items() if node in nodes}
 
     def of(self, node: str, claims: Collection[str]) -> Mapping[str, str] | None:
-        """Return the volume name of each claim that attaches a volume; None until all are known."""
+        """Return the volume name for each PersistentVolumeClaim that attaches a volume, or None until all are known."""
         if self._group is None:
             return None
         names = self._names.setdefault(node, {})

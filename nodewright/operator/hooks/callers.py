@@ -1,4 +1,4 @@
-"""Makes the calls that plans ask for, and keeps the replies for the next reconcile (HOK-3, HOK-4)."""
+"""Makes the hook calls that plans ask for, and keeps the replies for the next reconcile (HOK-3, HOK-4)."""
 
 import logging
 import uuid
@@ -22,13 +22,16 @@ class _Calls:
     name: str
     uid: str
     wanted: dict[HookCall, HookCall] = field(default_factory=dict)
-    """Each call in its latest form: the batch is not part of its identity."""
+    """Maps each call to its latest version. Two calls that differ only in their batch number compare equal."""
     running: set[HookCall] = field(default_factory=set)
     replies: dict[HookCall, HookReply] = field(default_factory=dict)
 
 
 class Callers:
-    """Repeats each call every `interval` while plans request it. After that, its reply expires within `interval`."""
+    """Repeats each hook call at the hook's `interval`, for as long as plans ask for the call.
+
+    Once no plan asks for a call, its last reply is dropped within one `interval`.
+    """
 
     def __init__(self, client: HookClient, *, clock: Clock, enqueue: Callable[[str], None]) -> None:
         self._client = client
@@ -37,12 +40,12 @@ class Callers:
         self._calls: dict[str, _Calls] = {}
 
     def replies(self, cr: CR) -> HookReplies:
-        """The replies that the NodeWright's next plan may use."""
+        """Return the hook replies that the NodeWright's next plan may use."""
         calls = self._calls.get(cr.name)
         return calls.replies if calls is not None and calls.uid == cr.meta.uid else {}
 
     def want(self, cr: CR, wanted: Collection[HookCall], group: TaskGroup) -> None:
-        """Replace the NodeWright's calls, and start those that are new."""
+        """Set the hook calls that the NodeWright needs, and start the calls that are not running yet."""
         calls = self._calls.get(cr.name)
         if calls is None or calls.uid != cr.meta.uid:
             self.forget(cr.name)
@@ -53,7 +56,7 @@ class Callers:
             group.start_soon(self._repeat, calls, call, name="hook")
 
     def forget(self, name: str) -> None:
-        """Stop calling for a deleted NodeWright."""
+        """Stop the hook calls of a deleted NodeWright."""
         if (calls := self._calls.pop(name, None)) is not None:
             calls.wanted = {}
 
@@ -86,7 +89,7 @@ class Callers:
 
 
 def stable_id(*parts: object) -> str:
-    """A UUID that every operator process derives from the same parts."""
+    """Return a UUID derived from `parts`. Every operator process gets the same UUID for the same parts."""
     return str(uuid.uuid5(uuid.NAMESPACE_OID, repr(parts)))
 
 

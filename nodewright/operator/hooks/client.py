@@ -72,7 +72,7 @@ class HookClient:
 
     @asynccontextmanager
     async def turn(self, hook: Hook) -> AsyncIterator[None]:
-        """Wait until one more call may run. Call `send` only inside this."""
+        """Wait until the concurrency limits allow another call. Call `send` only inside this context manager."""
         async with self._each[hook.endpoint], self._all:
             yield
 

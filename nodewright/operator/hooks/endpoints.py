@@ -42,7 +42,7 @@ class Endpoint:
 
 
 class Endpoints:
-    """Reads the files on every use, so that a changed URL, token or CA applies to the next call."""
+    """Looks up hook endpoints. The files are read each time, so a changed URL, token or CA applies to the next call."""
 
     def __init__(self, path: str) -> None:
         self._path = path

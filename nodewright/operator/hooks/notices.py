@@ -36,7 +36,10 @@ class Notice:
 
 
 class Progress:
-    """Follows the statuses of one NodeWright. It starts from the stored status, so a new leader repeats few notices."""
+    """Compares each status of one NodeWright with the previous status, to produce notifications.
+
+    The first comparison is with the stored status, so that a new leader repeats few notifications.
+    """
 
     def __init__(self, stored: Mapping[str, Any]) -> None:
         self._nodes: Mapping[str, object] = {}
@@ -45,7 +48,7 @@ class Progress:
         self.advance(stored)
 
     def advance(self, status: Mapping[str, Any]) -> list[Notice]:
-        """Return what happened between the last status and this one."""
+        """Return a notice for each thing that happened between the previous status and this status."""
         batch = max((number for _, number in self._batches.values()), default=0)
         notices = [replace(each, batch=batch) for each in self._finished_nodes(status)]
         notices += self._started_batches(status)
@@ -82,7 +85,10 @@ class Progress:
 
 
 def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
-    """Yield a notice for each current state of the rollout. A halt is also a stall, and is reported once."""
+    """Yield a notice if the rollout is complete, halted, stalled or waiting for approval.
+
+    A halted rollout is also stalled, but only the halt is reported.
+    """
     listed = status.get("conditions")
     conditions = map(_map, listed if isinstance(listed, list) else ())
     true = {str(each.get("type")): each for each in conditions if each.get("status") == "True"}

@@ -1,4 +1,4 @@
-"""Delivers notifications as CloudEvents or chat lines, with retries. No rollout waits for it (HOK-6)."""
+"""Delivers notifications as CloudEvents or Slack messages, with retries. Rollouts never wait for delivery (HOK-6)."""
 
 import html
 import logging
@@ -27,7 +27,7 @@ RETRY_SECONDS: Final = 600.0
 MOST_QUEUED: Final = 10_000
 """The queue limit of each hook. Beyond it, the oldest notification is dropped."""
 _TRIES_IN_ORDER: Final = 5
-"""After this many tries a notification moves to the back of the queue, in case the endpoint rejects only that one."""
+"""After this many tries a notification moves to the back of the queue, so that it cannot block the others."""
 
 
 @dataclass(slots=True)
@@ -54,14 +54,14 @@ class Notifier:
         )
 
     def follow(self, cr: CR) -> None:
-        """Take the stored status as the starting point, when the NodeWright first has a `Notify` hook."""
+        """Track the NodeWright while it has a `Notify` hook, starting from its stored status."""
         if not _notify_hooks(cr):
             self.forget(cr.name)
         elif cr.name not in self._progress or self._progress[cr.name][0] != cr.meta.uid:
             self._progress[cr.name] = (cr.meta.uid, Progress(cr.published))
 
     def forget(self, name: str) -> None:
-        """Stop following a NodeWright. What is queued is still sent."""
+        """Stop tracking a NodeWright. Notifications that are already queued are still sent."""
         self._progress.pop(name, None)
 
     def observe(self, cr: CR, status: Mapping[str, Any], group: TaskGroup) -> None:
@@ -112,7 +112,7 @@ class Notifier:
             queue.append(queued)
 
     async def _send(self, name: str, hook: Hook, queued: _Queued) -> HookReply | None:
-        """Send one notification. Return None if the endpoint's format omits its kind."""
+        """Send one notification. Return None if it is skipped: Slack endpoints get no `node.completed` messages."""
         try:
             is_chat = self._client.endpoints.get(hook.endpoint).format is Format.SLACK
         except EndpointError:

@@ -19,7 +19,7 @@ _HAS_SERIES: Final = re.compile(rb'"result"\s*:\s*\[\s*\{')
 _LABEL_ESCAPES: Final = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "'": "\\x27", "`": "\\x60"})
 _SERIES_SHOWN: Final = 3
 _SHORTEST_KEY: Final = 12
-"""A part of a URL's path or query with this many characters may be a key, as in the URL of a Slack webhook."""
+"""A part of a URL's path or query that is at least this long is masked. It may be a secret, as in a Slack webhook."""
 
 
 class Response(NamedTuple):
@@ -31,12 +31,12 @@ class Response(NamedTuple):
 
 
 def query_for(query: str, node: str) -> str:
-    """The query with the node's name in place of `$node`, escaped so that it cannot end a string."""
+    """Return the query with `$node` replaced by the node's name, escaped for use inside a PromQL string."""
     return NODE_VARIABLE.sub(lambda _: node.translate(_LABEL_ESCAPES), query)
 
 
 def hook_reply(response: Response, endpoint: Endpoint) -> HookReply:
-    """2xx allows, 409 denies, and anything else is unknown."""
+    """Convert a hook's HTTP response to a verdict: 2xx allows, 409 denies, and anything else is unknown."""
     if HTTPStatus.OK <= response.status < HTTPStatus.MULTIPLE_CHOICES:
         return HookReply(Verdict.ALLOWED)
     if response.status == HTTPStatus.CONFLICT:

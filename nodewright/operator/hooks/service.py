@@ -19,7 +19,7 @@ from nodewright.operator.hooks.notifier import Notifier
 
 
 class Hooks:
-    """Calls hooks and sends notifications while `run` runs, which is while this process leads."""
+    """Calls hooks and sends notifications. It is active only during `run`, which only the leader calls."""
 
     def __init__(
         self,
@@ -45,11 +45,11 @@ class Hooks:
                 self._group = None
 
     def replies(self, cr: CR) -> HookReplies:
-        """The replies for the NodeWright's next plan."""
+        """Return the hook replies that the NodeWright's next plan may use."""
         return self._callers.replies(cr)
 
     def planned(self, cr: CR, plan: Plan) -> None:
-        """Make the calls that the plan asks for. Call this before its status is published."""
+        """Start the hook calls that the plan asks for. Call this before the plan's status is published."""
         self._notifier.follow(cr)
         if self._group is not None and not plan.is_partial:
             self._callers.want(cr, plan.hook_calls, self._group)
@@ -60,6 +60,6 @@ class Hooks:
             self._notifier.observe(cr, status, self._group)
 
     def forget(self, name: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Stop the hook calls of a deleted NodeWright, and stop tracking its status."""
         self._callers.forget(name)
         self._notifier.forget(name)

@@ -1,7 +1,10 @@
 """The leader's in-memory state for sharing MaintenancePolicy budgets among all NodeWrights (BUD-8, BUD-9).
 
-A claim counts from its plan until the cache shows it or its write is known to have failed. The next leader needs none
-of this state: it lists the Nodes, and plans every NodeWright before it admits a node.
+A *claim* is the record on a Node that a NodeWright uses budget for that node. A claim counts as pending from the moment
+it is planned until the cache shows it or its write is known to have failed. A *demand* describes the budget that a
+NodeWright is waiting for.
+
+The next leader needs none of this state: it lists the Nodes, and plans every NodeWright before it starts on a new node.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -29,26 +32,30 @@ from nodewright.operator.writes.observed_writes import is_refusal
 from nodewright.operator.writes.write_memory import Enqueue
 
 IN_DOUBT_SECONDS: Final = 60.0
-"""How long a claim counts after its patch got no response. The API server gives up on a request within that time."""
+"""How long a node counts against the budget after its patch got no response. The request has timed out by then."""
 _WAITS: Final = (Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.EVALUATION)
 
 
 @dataclass(slots=True)
 class _Competitor:
-    """One NodeWright, as of its last plan."""
+    """What one NodeWright uses and needs of the MaintenancePolicy budgets, as of its last plan."""
 
     demand: Demand | None = None
-    """None from a change of the NodeWright or a policy until the next full plan."""
+    """The budget that the NodeWright waits for. None after it or a policy changes, until its next full plan."""
     waits: bool = False
     claiming: set[str] = field(default_factory=set)
-    """The nodes for which it planned a claim that the cache does not show."""
+    """The nodes for which the NodeWright planned to use budget, where the cache does not show that yet."""
     is_applying: bool = False
     is_writing: Callable[[], Container[str]] = tuple
     in_doubt: dict[str, float] = field(default_factory=dict)
 
 
 class Competition:
-    """Gives each plan its `Rivals`, and requeues waiting NodeWrights when budget may have become available."""
+    """Shares MaintenancePolicy budgets among NodeWrights.
+
+    It shows each plan what the other NodeWrights use and need (`Rivals`), and requeues waiting NodeWrights when budget
+    may have become available.
+    """
 
     def __init__(self, stores: Stores, enqueue: Enqueue) -> None:
         self._stores = stores
@@ -59,9 +66,10 @@ class Competition:
         stores.nodewrights.subscribe(self._cr_changed)
 
     def rivals(self, policies: Iterable[Maintenance], now: float) -> Rivals:
-        """The pending claims and the demands of all NodeWrights.
+        """Return the budget that each NodeWright waits for, and the nodes whose use of budget is not cached yet.
 
-        When a policy changes or a window opens, all are planned again first, so the fastest cannot take the budget.
+        When a policy changes or a maintenance window opens, all NodeWrights are planned again before budget is given
+        out. Otherwise the first NodeWright to reconcile would take it.
         """
         before, self._policies = self._policies, [(each, each.calendar.admits(now)) for each in policies]
         if not self._policies:
@@ -75,7 +83,11 @@ class Competition:
 
     @contextmanager
     def applying(self, cr: str, plan: Plan, is_writing: Callable[[], Container[str]]) -> Iterator[None]:
-        """Enter right after planning, with no await in between. `is_writing` gives the nodes with writes in flight."""
+        """Track the plan's use of budget while the plan is applied.
+
+        Enter this context right after planning, with no await in between. `is_writing` returns the nodes with writes in
+        flight.
+        """
         own = self._competitors.setdefault(cr, _Competitor())
         own.is_writing, before = is_writing, set(own.claiming)
         if not plan.is_partial:
@@ -95,16 +107,19 @@ class Competition:
                 self._wake(but=cr)
 
     def failed(self, cr: str) -> None:
-        """Clear the demand of a NodeWright that cannot be planned, so that it does not block others."""
+        """Record that a NodeWright that cannot be planned needs no budget, so that it does not block the others."""
         self._note_demand(cr, ())
 
     def forget(self, cr: str) -> None:
-        """Drop a deleted NodeWright."""
+        """Drop a deleted NodeWright's state, and requeue the NodeWrights that wait for budget."""
         self._competitors.pop(cr, None)
         self._wake()
 
     def watching(self, admit: Admit) -> Admit:
-        """Wrap `admit`, to learn how the writes of a new claim end."""
+        """Wrap `admit` to observe the result of each write that makes a node count against a budget.
+
+        If the response is lost, the node keeps counting for `IN_DOUBT_SECONDS`.
+        """
 
         @contextmanager
         def watched(cr: CR, plan: NodePlan) -> Iterator[bool]:
@@ -124,7 +139,7 @@ class Competition:
         return watched
 
     def retry_after(self) -> float | None:
-        """Return the seconds until the next unconfirmed claim expires."""
+        """Return the seconds until a node whose write got no response stops counting against a budget, or None."""
         ends = [until for each in self._competitors.values() for until in each.in_doubt.values()]
         return min(ends) - anyio.current_time() if ends and self._stores.maintenance else None
 

@@ -1,8 +1,8 @@
 """Applies a plan. All writes to Nodes, Jobs and ConfigMaps start here.
 
 Nodes are written concurrently, and the writes of one node strictly in order. A reconcile waits briefly for its writes.
-Slower ones continue in the background, appear in `Snapshot.busy`, and requeue the NodeWright when they end. A failure
-stops only its own node. Crash safety comes from the order of writes, not from memory (LIF-2).
+Slower writes continue in the background, appear in `Snapshot.busy`, and requeue the NodeWright when they end. A failed
+write affects no other node. The order of the writes makes a crash safe, without any in-memory state (LIF-2).
 """
 
 import logging
@@ -43,11 +43,14 @@ from nodewright.workloads.claims import package_label
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
 RESERVED_NODES: Final = 8
-"""How many more nodes are written concurrently while nodes wait to be released."""
+"""How many extra nodes may be written concurrently while writes that finish a node are queued."""
 WAIT_SECONDS: Final = 0.5
 """How long a reconcile waits for its own writes."""
 FENCED_SECONDS: Final = 1.0
-"""When to plan again after the fence blocked a write. By then leadership has ended, or the lease was renewed."""
+"""The delay before replanning after a write was blocked for lack of a valid lease.
+
+By then the lease is lost or renewed.
+"""
 _STALE_LIMIT: Final = 5
 """After this many stale reads in a row, an object backs off as after any other failure."""
 
@@ -68,12 +71,12 @@ class _Pass:
 
     @property
     def tally(self) -> Tally:
-        """The counts of its writes."""
+        """The counts of the writes made for this plan."""
         return self.applied.tally
 
 
 class Executor:
-    """Applies plans between `start` and `stop`."""
+    """Applies plans to the cluster. Call `start` before the first plan and `stop` after the last."""
 
     def __init__(
         self,
@@ -115,7 +118,7 @@ class Executor:
         self._memories: dict[str, WriteMemory] = {}
 
     def start(self, group: TaskGroup) -> None:
-        """Start writing, in tasks of `group`."""
+        """Enable writes. They run as tasks in `group`."""
         self._pool.start(group)
         self._status.start(group)
 
@@ -131,7 +134,7 @@ class Executor:
     # --- what the next snapshot has to know ---------------------------------------------------------------------------
 
     def busy(self, cr: CR) -> Mapping[str, Pick | None]:
-        """Return the nodes with writes in flight, each with the `Pick` that it will have."""
+        """Return the nodes with writes in flight, each with the batch assignment (`Pick`) that it will have."""
         return {key.name: pick for key, pick in self._memory(cr).running.items() if key.kind == "Node"}
 
     def writing(self, name: str) -> set[str]:
@@ -144,7 +147,7 @@ class Executor:
         return self._memory(cr).answers.refused(anyio.current_time())
 
     def unproven(self, cr: CR) -> Mapping[str, int]:
-        """Return, by Job name, the consecutive failures that were not attributed to the package (JOB-6)."""
+        """Return, by Job name, how many times in a row a stage failed for reasons other than its package (JOB-6)."""
         counts = self._memory(cr).unproven
         if counts:
             nodes = {node.metadata.uid for node in self._stores.nodes.values()}
@@ -158,11 +161,11 @@ class Executor:
         return job.metadata.uid if job is not None else ""
 
     def given(self, cr: CR) -> Mapping[int, int]:
-        """Return, by rollout, the next order number that no written `Pick` has used (ROL-14)."""
+        """Return, by rollout, the next unused number in the order in which nodes are selected for batches (ROL-14)."""
         return self._memory(cr).given
 
     def forget(self, name: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Drop the in-memory state of a deleted NodeWright."""
         self._memories.pop(name, None)
         self._status.forget(name)
         if self._version is not None:
@@ -200,7 +203,10 @@ class Executor:
         return this.applied
 
     def _tell_what_landed(self, this: _Pass, plan: Plan) -> None:
-        """Emit the events of patches whose responses were lost, for nodes that this plan does not write."""
+        """Emit the events of node patches that were stored although their responses were lost.
+
+        Nodes that this plan writes are skipped, because `NodeSequence` emits their events.
+        """
         memory = this.memory
         if not memory.in_doubt:
             return
@@ -212,7 +218,10 @@ class Executor:
                 self._sequence.tell_what_landed(this.cr, NodePlan(node=node), memory)
 
     async def _write_configmaps(self, this: _Pass, plan: Plan) -> tuple[frozenset[str], bool]:
-        """Write the packages' ConfigMaps. Returns the packages that failed, and whether a rejection is new."""
+        """Write the packages' ConfigMaps.
+
+        Return the packages whose ConfigMap was not written, and whether any write was rejected for the first time.
+        """
         missing, is_news = set[str](), False
         for write in plan.configmaps:
             # A timeout is not a rejection, which would hold the package, so use a separate key.
@@ -256,7 +265,7 @@ class Executor:
             self._submit(this, key, partial(self._configmaps.delete, configmap, this.tally))
 
     async def _delete_homeless(self, delete: JobDelete, memory: WriteMemory, tally: Tally) -> None:
-        """Delete a Job whose node is deleted, after a live read confirms that (JOB-11, LIF-2)."""
+        """Delete a Job of a deleted node, after a live read confirms that the node is gone (JOB-11, LIF-2)."""
         await self._nodes.confirm_gone(delete.job)
         await self._jobs.delete(delete, memory, tally)
 
@@ -318,7 +327,7 @@ class Executor:
             this.applied.again_in(again)
 
     async def _settled(self, this: _Pass, key: WriteKey, write: Callable[[], Awaitable[Any]]) -> bool:
-        """Run `write` and return whether it succeeded. A failure backs off and requeues the NodeWright (LIF-4)."""
+        """Run `write` and return whether it succeeded. On failure, requeue the NodeWright with backoff (LIF-4)."""
         cr, memory = this.cr, this.memory
         where = {"cr": cr.name, "node": key.name if key.kind == "Node" else None, "object": str(key)}
         try:
@@ -367,7 +376,8 @@ class Executor:
     async def _confirmed(self, cr: CR, step: Step) -> float | None:
         """Read the NodeWright live before a step that removes the runtime-required taint (RTR-1).
 
-        If a user disables it and then taints a node, the two watches may deliver that in the opposite order.
+        A user may disable the NodeWright and then taint a node. The two watches may deliver these changes in the
+        opposite order, and the new taint would be removed.
         """
         await self._crs.refresh(cr.name)
         if self._outdated(cr):
@@ -388,7 +398,7 @@ class Executor:
         )
 
     def _memory(self, cr: CR) -> WriteMemory:
-        """Return the NodeWright's write memory. A recreated NodeWright gets a new one (CHG-13)."""
+        """Return the NodeWright's `WriteMemory`. A recreated NodeWright starts with an empty one (CHG-13)."""
         found = self._memories.get(cr.name)
         if found is None or found.uid != cr.meta.uid:
             found = self._memories[cr.name] = WriteMemory(cr.meta.uid, cr.meta.generation)

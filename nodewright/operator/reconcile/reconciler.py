@@ -29,7 +29,7 @@ from nodewright.operator.writes.write_memory import Applied, Tally
 
 _log = logging.getLogger(__name__)
 _SHARE: Final = 4.0
-"""The pause after a plan, as a multiple of its duration: planning one NodeWright takes at most a fifth of a core."""
+"""The pause after planning, as a multiple of the planning time. It limits one NodeWright to a fifth of a core."""
 _LONGEST_INTERVAL: Final = 5.0
 _JITTER: Final = 0.1
 _LEAST_SECONDS: Final = 0.02
@@ -37,7 +37,7 @@ _LEAST_SECONDS: Final = 0.02
 
 
 class Planner(Protocol):
-    """The engine, as the reconciler uses it."""
+    """The engine methods that the reconciler calls."""
 
     def prepare(self, snapshot: Snapshot) -> bool:
         """Warm the node cache; return True when it is full."""
@@ -46,11 +46,11 @@ class Planner(Protocol):
         """Return the plan for one reconcile."""
 
     def forget(self, cr_name: str) -> None:
-        """Drop what is kept of a deleted NodeWright."""
+        """Drop the cached state of a deleted NodeWright."""
 
 
 def held_nodes(plan: Plan) -> Mapping[str, int]:
-    """Count the held nodes by reason. A node whose stage is running is not held."""
+    """Count the nodes that are waiting or blocked, by reason. A node that is running a stage is not counted."""
     held = {code.value: nodes for code, nodes in plan.outcomes.reasons.items() if nodes and code is not Code.RUNNING}
     if plan.untainted:
         held[Code.AUTO_TAINT.value] = len(plan.untainted)
@@ -108,7 +108,7 @@ class Reconciler:
         self._shares: dict[str, frozenset[str]] = {}
 
     def interval(self, name: str) -> float:
-        """The minimum number of seconds between two reconciles: a debounce in proportion to planning time."""
+        """Return the minimum seconds between two reconciles of the NodeWright. It grows with the planning time."""
         return min(self._intervals.get(name, self._plan_interval), _LONGEST_INTERVAL)
 
     def prepare(self, name: str) -> bool:
@@ -122,7 +122,7 @@ class Reconciler:
         )
 
     async def reconcile(self, request: Request) -> Result:
-        """Reconcile one NodeWright. A write that fails requeues it by itself."""
+        """Reconcile one NodeWright. If a write fails, the executor requeues the NodeWright."""
         name = request.key
         cr, source = self._catalog.cr(name), self._stores.nodewrights.get(name)
         # Set now, so that the span of a failed reconcile has them too.
@@ -189,11 +189,11 @@ class Reconciler:
         return plan
 
     def waiting_at(self, node: str) -> list[str]:
-        """The NodeWrights that wait for any Job with this node label (INT-11)."""
+        """Return the NodeWrights that wait for other Jobs on a node. `node` is the Jobs' node label value (INT-11)."""
         return [cr for cr, nodes in self._shares.items() if node in nodes]
 
     def _next(self, plan: Plan, applied: Applied) -> float:
-        """Seconds until the next deadline; at most the default interval, with jitter."""
+        """Return the seconds until the next reconcile: the earliest deadline, or the default interval with jitter."""
         waits = [self._default_interval * (1.0 - _JITTER * random.random())]
         if plan.wake_at is not None:
             waits.append(plan.wake_at - self._clock.now().timestamp())

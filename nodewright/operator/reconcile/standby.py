@@ -1,4 +1,4 @@
-"""A standby warms the engine's cache, so that it can plan as soon as it leads."""
+"""Warms the engine's cache on a standby replica, so that the replica can plan as soon as it becomes the leader."""
 
 from collections.abc import Callable, Collection
 from typing import Final
@@ -28,7 +28,7 @@ class Standby:
         self._clock = clock
 
     async def run(self) -> None:
-        """Refresh the cache periodically until cancelled. A deleted NodeWright is visited once more, to drop it."""
+        """Refresh the cache periodically until cancelled. Each refresh also drops the deleted NodeWrights."""
         names: Collection[str] = ()
         while True:
             before, names = names, self._names()

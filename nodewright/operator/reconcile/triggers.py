@@ -1,6 +1,7 @@
-"""Maps changed objects to the NodeWrights to reconcile, and registers that with the controller (LIF-3).
+"""Decides which NodeWrights to reconcile when an object changes (LIF-3).
 
-A missed change is picked up within DEFAULT_INTERVAL. A needless trigger costs one reconcile that plans nothing.
+If a trigger is missed, the periodic reconcile sees the change within DEFAULT_INTERVAL. A needless trigger costs one
+reconcile that plans nothing.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable
@@ -40,7 +41,10 @@ _STARTING: Final = ("", "PodInitializing", "ContainerCreating")
 def register(
     controller: Controller, stores: Stores, catalog: Catalog, waiting_at: Callable[[str], Iterable[str]] = lambda _: ()
 ) -> None:
-    """Register every change that a reconcile may depend on. Call it once: the stores keep their subscribers."""
+    """Subscribe the controller to every change that a reconcile may depend on.
+
+    Call this only once, because the subscriptions are never removed.
+    """
     controller.watches(stores.nodewrights, _own, predicate=is_status_only, trigger="Status")
     controller.watches_changes(stores.nodewrights, _concerned_by_cr(stores, catalog), trigger="NodeWright")
     controller.watches(stores.policies, lambda policy: users_of(policy, catalog.crs()), trigger="DeploymentPolicy")
@@ -75,7 +79,7 @@ def register(
 
 
 def is_status_only(change: Change[NodeWrightObject]) -> bool:
-    """Whether only the status or other software's metadata changed. That affects no other NodeWright."""
+    """Whether only the status or other software's metadata changed. Such a change affects no other NodeWright."""
     return change.old is not None and change.new is not None and _intent(change.old) == _intent(change.new)
 
 
@@ -95,7 +99,10 @@ def _own(source: NodeWrightObject) -> Iterable[str]:
 
 
 def _concerned_by_cr(stores: Stores, catalog: Catalog) -> Callable[[Change[NodeWrightObject]], Iterable[str]]:
-    """Return a mapper to the NodeWright that changed, and to all others if the change is visible to them."""
+    """Return a function that maps a NodeWright's change to the NodeWrights to reconcile.
+
+    The result is the changed NodeWright, plus all other NodeWrights if the change can affect their plans.
+    """
     seen: dict[str, tuple[object, ...]] = {}
 
     def names(change: Change[NodeWrightObject]) -> Iterable[str]:
@@ -114,7 +121,10 @@ def _concerned_by_cr(stores: Stores, catalog: Catalog) -> Callable[[Change[NodeW
 
 
 def _maintenance_changed(controller: Controller, stores: Stores, change: Change[MaintenancePolicyObject]) -> None:
-    """Enqueue every NodeWright. The store is not a controller source, because it never syncs without the CRD."""
+    """Enqueue every NodeWright when a MaintenancePolicy is created or deleted, or its spec changes.
+
+    The controller does not watch this store itself, because it would wait forever for a sync if the CRD is missing.
+    """
     old, new = change.old, change.new
     if old is None or new is None or bytes(old.spec) != bytes(new.spec):
         for name in sorted(stores.nodewrights.keys()):
@@ -122,7 +132,7 @@ def _maintenance_changed(controller: Controller, stores: Stores, change: Change[
 
 
 def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
-    """The CRs that name this policy."""
+    """Return the names of the NodeWrights that use this DeploymentPolicy."""
     name = policy.metadata.name
     return [cr.name for cr in crs if cr.spec is not None and cr.spec.deployment_policy == name]
 
@@ -131,7 +141,7 @@ def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
 
 
 def node_matters(change: Change[Node]) -> bool:
-    """Whether a change can affect a decision. Other software's annotations and conditions cannot."""
+    """Whether a node's change can affect a plan. Other software's annotations and conditions (except Ready) cannot."""
     old, new = change.old, change.new
     if old is None or new is None:
         return True
@@ -156,7 +166,7 @@ def _own_conditions(node: Node) -> set[tuple[str, str, str]]:
 def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
     """Return the NodeWrights that a change of a node affects.
 
-    Usually that is only the one working there, whose records change about ten times per node.
+    Usually that is only the NodeWright that is working on the node, which records its progress there about ten times.
     """
     if not node_matters(change):
         return []
@@ -169,7 +179,10 @@ def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
 
 
 def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list[str]:
-    """Return the NodeWrights checking the node's health, if its status or the operator's keys changed (HLT-3)."""
+    """Return the NodeWrights that are checking the node's health (HLT-3).
+
+    The result is empty unless the node's status or the operator's annotations changed.
+    """
     old, new = change.old, change.new
     if old is None or new is None:
         return []
@@ -181,7 +194,10 @@ def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list
 
 
 def stage_began(change: Change[Node]) -> bool:
-    """Whether the only change is that stages of work in progress started. Their writer creates the Jobs (LIF-12)."""
+    """Whether the node changed only in that its node state now shows stages as started.
+
+    No immediate reconcile is needed, because the reconcile that wrote this also creates the Jobs (LIF-12).
+    """
     old, new = change.old, change.new
     if old is None or new is None or not _differs_in_records_only(old, new):
         return False
@@ -195,7 +211,7 @@ def stage_began(change: Change[Node]) -> bool:
 
 
 def _only_begun(before: str | None, after: str | None) -> bool:
-    """Whether each entry that differs is a stage that was started, and none was complete before."""
+    """Whether every changed entry now shows a started stage, and was not complete before the change."""
     old, new = node_state.parse(before), node_state.parse(after)
     if isinstance(old, node_state.Malformed) or isinstance(new, node_state.Malformed) or not old.keys() <= new.keys():
         return False
@@ -211,9 +227,9 @@ def _only_begun(before: str | None, after: str | None) -> bool:
 
 
 def _recorders(change: Change[Node]) -> set[str] | None:
-    """Return the NodeWrights whose records on the node changed, or None if anything else did.
+    """Return the NodeWrights whose own labels, annotations or conditions on the node changed.
 
-    A cordon affects every NodeWright, so it gives None too (INT-3).
+    Return None if anything else changed. That includes a cordon, which affects every NodeWright (INT-3).
     """
     old, new = change.old, change.new
     if old is None or new is None or not _differs_in_records_only(old, new):
@@ -240,7 +256,7 @@ def _differs_in_records_only(old: Node, new: Node) -> bool:
 
 
 def _apart_from_records(node: Node) -> Hashable:
-    """Return the node's labels and status without the operator's records."""
+    """Return the node's labels, system information and readiness, without the labels that NodeWrights write."""
     meta = node.metadata
     labels = frozenset(item for item in meta.labels.items() if not item[0].startswith(keys.PER_CR_PREFIXES))
     ready = tuple(each.status for each in node.status.conditions if each.type == _READY)
@@ -248,9 +264,10 @@ def _apart_from_records(node: Node) -> Hashable:
 
 
 def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> Iterable[str]:
-    """Return the NodeWrights affected by this one becoming complete or incomplete on the node (ROL-17, RTR-1).
+    """Return the NodeWrights to reconcile when `recorder` becomes complete or incomplete on the node (ROL-17, RTR-1).
 
-    Those with no work left on the node are omitted, unless this one blocks them everywhere.
+    NodeWrights with no work left on the node are omitted, unless `recorder` has `sequencing: all` or is
+    runtime-required.
     """
     old, new, spec = change.old, change.new, recorder.spec
     if old is None or new is None or spec is None or is_deleting(recorder):
@@ -268,9 +285,9 @@ def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> I
 
 
 def concerned_by_node(node: Node, crs: Collection[CR]) -> set[str]:
-    """Return the NodeWrights that select the node or have a key on it.
+    """Return the NodeWrights that select the node or have an annotation on it.
 
-    If one of them has `sequencing: all`, all its successors are included too (ROL-17).
+    If any of them has `sequencing: all`, every NodeWright that runs after that one is included too (ROL-17).
     """
     labels, bearers = node.metadata.labels, _bearers(node)
     concerned = [
@@ -309,9 +326,10 @@ def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog)
 
 
 def _soon(controller: Controller, change: Change[Job] | Change[Pod], trigger: str) -> None:
-    """Enqueue a delayed reconcile. Healthy progress decides nothing, and would otherwise cause most reconciles.
+    """Enqueue a delayed reconcile for a change of a Job or pod.
 
-    An urgent change also enqueues an immediate one, and the queue keeps the earlier of the two.
+    Normal progress needs no decision, and without the delay it would cause most reconciles. If the change is urgent,
+    another trigger enqueues an immediate reconcile, and the queue keeps the earlier of the two.
     """
     for name in {name: None for item in (change.old, change.new) if item is not None for name in by_cr(item)}:
         controller.queue.add(name, after=UNHURRIED_SECONDS, trigger=trigger)
@@ -366,7 +384,10 @@ def _wrong(state: ContainerState) -> str:
 
 
 def job_gives_way(change: Change[Job]) -> bool:
-    """Whether a Job stopped blocking others: it is gone, finished, suspended, or between attempts (INT-11)."""
+    """Whether a Job stopped blocking other NodeWrights on its node (INT-11).
+
+    That happens when the Job is deleted, finished, suspended, or between attempts.
+    """
     return change.new is None or (not holds_others(change.new) and (change.old is None or holds_others(change.old)))
 
 
@@ -377,9 +398,10 @@ def job_is_over(change: Change[Job]) -> bool:
 
 
 def _behind_a_deletion(stores: Stores, catalog: Catalog) -> Callable[[Job], Iterable[str]]:
-    """Return a mapper to all NodeWrights on the Job's node, if the Job's owner is being deleted.
+    """Return a function that maps a Job of a NodeWright that is being deleted to all NodeWrights on the Job's node.
 
-    Its successors wait for its Jobs, even after its keys have been removed (JOB-12).
+    The NodeWrights that run after the deleted NodeWright wait for its Jobs, even after its annotations have been
+    removed from the node (JOB-12).
     """
 
     def names(job: Job) -> Iterable[str]:
@@ -395,7 +417,10 @@ def _behind_a_deletion(stores: Stores, catalog: Catalog) -> Callable[[Job], Iter
 
 
 def _ended_without_job(stores: Stores) -> Callable[[Change[Pod]], bool]:
-    """Return a predicate for the end of a pod whose Job is already gone. The next Job waits for that (B128)."""
+    """Return a predicate that is true when a pod ends after its Job was deleted.
+
+    The next Job waits for that pod to end (B128).
+    """
 
     def predicate(change: Change[Pod]) -> bool:
         old, new = change.old, change.new
@@ -408,7 +433,10 @@ def _ended_without_job(stores: Stores) -> Callable[[Change[Pod]], bool]:
 
 
 def _retry_began(stores: Stores) -> Callable[[Change[Pod]], bool]:
-    """Return a predicate for the start of a retry's first container. The entry is `erroring` until then (LIF-11)."""
+    """Return a predicate that is true when the pod of a retry starts its first container.
+
+    The package's entry stays `erroring` until then (LIF-11).
+    """
 
     def predicate(change: Change[Pod]) -> bool:
         new = change.new
@@ -425,7 +453,10 @@ def _has_ended(pod: Pod) -> bool:
 
 
 def _wanting_its_name(stores: Stores) -> Callable[[ConfigMap], Iterable[str]]:
-    """Return a mapper to the NodeWrights that may need a package ConfigMap's name, by its prefix (CON-16a)."""
+    """Return a function that maps a ConfigMap to the NodeWrights that may need a ConfigMap of the same name.
+
+    These are the NodeWrights whose name is a prefix of the ConfigMap's name (CON-16a).
+    """
 
     def names(source: ConfigMap) -> Iterable[str]:
         return [name for name in list(stores.nodewrights.keys()) if source.metadata.name.startswith(f"{name.lower()}-")]
@@ -436,7 +467,7 @@ def _wanting_its_name(stores: Stores) -> Callable[[ConfigMap], Iterable[str]]:
 def vanished(change: Change[Any]) -> bool:
     """Whether an object was deleted.
 
-    Other changes to node metadata do not matter before the next Job (CON-16). A suspended Job stops blocking others
-    once its pod is gone (INT-11).
+    For a node metadata ConfigMap, no other change matters before the next Job (CON-16). For a pod, the deletion is when
+    its suspended Job stops blocking other NodeWrights (INT-11).
     """
     return change.new is None

@@ -26,7 +26,7 @@ LABELS: Final = {"app.kubernetes.io/name": "nodewright-operator"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """Identifies a server and the location of its Secret."""
+    """Names one of the operator's servers, with the Service and namespace that determine its certificate's Secret."""
 
     server: str
     service: str
@@ -39,7 +39,7 @@ class Place:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """All names that a client in the cluster may dial."""
+        """All DNS names under which clients in the cluster can reach the server."""
         host = f"{self.service}.{self.namespace}"
         return (f"{host}.svc", f"{host}.svc.cluster.local", host, self.service)
 
@@ -47,7 +47,7 @@ class Place:
 def from_files(
     manager: Manager, place: Place, tls: ServerTls, files: tuple[str, str], clock: Clock, *, metrics: RuntimeMetrics
 ) -> Callable[[], str | None]:
-    """Serve the certificate in two files. Returns a check that reports any problem with them."""
+    """Serve the certificate and key from files. Return a check that reports why no certificate is loaded."""
     certificate, key = files
 
     def ends(end: datetime) -> None:
@@ -68,9 +68,10 @@ def from_secret(
     metrics: RuntimeMetrics,
     publish: Callable[[bytes], None],
 ) -> Callable[[], str | None]:
-    """Serve the certificate in a Secret that all replicas maintain. Returns a check that reports why there is none.
+    """Serve a generated certificate from a Secret that all replicas maintain.
 
-    The CA bundle is published first, so that no client gets a certificate that it cannot verify.
+    Return a check that reports why no certificate is available. The CA bundle is published first, so that no client
+    gets a certificate that it cannot verify.
     """
     from controller_runtime.http.certificate_secret import CertificateSecret
 

@@ -1,4 +1,4 @@
-"""The counter of the seconds that nodes spend under each NodeWright's cordon (WRK-10)."""
+"""Exports a counter of the seconds for which each NodeWright has kept nodes cordoned (WRK-10)."""
 
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
@@ -25,12 +25,15 @@ class _Tally(NamedTuple):
 
 
 class CordonMetrics(Collector):
-    """Follows the cordon annotations of Nodes. Safe to scrape from another thread: a tally is replaced, not changed."""
+    """Counts how long nodes stay cordoned, from their cordon annotations.
+
+    It is safe to scrape from another thread, because stored values are replaced and never modified.
+    """
 
     def __init__(
         self, registry: CollectorRegistry, clock: Clock, exported: Callable[[], Iterable[str]], *, publish_legacy: bool
     ) -> None:
-        """`exported` returns the NodeWrights that have series now: none on a standby."""
+        """`exported` returns the names of the NodeWrights to export series for. On a standby it returns none."""
         self._clock = clock
         self._prefixes = ("nodewright", "skyhook") if publish_legacy else ("nodewright",)
         self._exported = exported
@@ -38,7 +41,7 @@ class CordonMetrics(Collector):
         registry.register(self)
 
     def node_changed(self, change: Change[Node]) -> None:
-        """Count the cordons that a change of a Node takes or releases."""
+        """Update the counts when a Node gains or loses a cordon annotation."""
         before, after = _cordons(change.old), _cordons(change.new)
         for cr in before ^ after:
             now = self._clock.now().timestamp()
@@ -46,7 +49,7 @@ class CordonMetrics(Collector):
             self._tallies[cr] = _Tally(tally.until(now), tally.nodes + (1 if cr in after else -1), now)
 
     def nodewright_changed(self, change: Change[NodeWrightObject]) -> None:
-        """Drop the seconds of a deleted NodeWright. Its cordons stay counted until their annotations are removed."""
+        """Reset the counter of a deleted NodeWright. Its cordoned nodes count until their annotations are removed."""
         if change.old is None or change.new is not None:
             return
         cr = change.old.metadata.name
@@ -62,7 +65,7 @@ class CordonMetrics(Collector):
         ]
 
     def collect(self) -> Iterable[CounterMetricFamily]:
-        """The series of this scrape."""
+        """Yield the current metrics for a Prometheus scrape."""
         names, now = sorted(self._exported()), self._clock.now().timestamp()
         for family in self.describe():
             for cr in names:

@@ -34,7 +34,7 @@ class PlanEvents:
         self._record(_node_reference(node.metadata.name, node.metadata.uid), event)
 
     def on_cr(self, cr: CR, event: Event) -> None:
-        """Record an event on the CR, or on the node that the event names."""
+        """Record an event on the NodeWright, or on the node that the event names."""
         if event.node is not None:
             node = self._stores.nodes.get(event.node)
             uid = node.metadata.uid if node is not None else ""

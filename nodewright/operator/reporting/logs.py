@@ -34,7 +34,7 @@ _MASK: Final = "***"
 
 
 def configure(*, level: LogLevel, format: LogFormat, stream: TextIO | None = None) -> None:  # noqa: A002
-    """Send all logging of the process to `stream` (standard error) in this format, in place of any earlier handler."""
+    """Send all logs of the process to `stream` (default: standard error), replacing any existing handlers."""
     handler = logging.StreamHandler(stream or sys.stderr)
     handler.setFormatter(JsonFormatter() if format is LogFormat.JSON else ConsoleFormatter())
     root = logging.getLogger()
@@ -104,7 +104,7 @@ def _span() -> dict[str, str]:
 
 
 def _error(record: logging.LogRecord) -> tuple[str, str] | None:
-    """One line and the whole traceback of the exception a record carries."""
+    """Return the record's exception as a one-line summary and a full traceback, or None if it has none."""
     if record.exc_info is None or record.exc_info[1] is None:
         return None
     error = record.exc_info[1]

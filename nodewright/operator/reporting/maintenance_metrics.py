@@ -27,7 +27,7 @@ class MaintenanceMetrics(Collector):
         registry.register(self)
 
     def publish(self, accounts: Iterable[tuple[Account, int]], now: float) -> None:
-        """Replace all series. Each account comes with its number of nodes in progress."""
+        """Replace all series. `accounts` pairs each policy's budget usage with its number of nodes in progress."""
         self._values = {
             each.policy.name: {
                 "nodes": each.total,
@@ -45,7 +45,7 @@ class MaintenanceMetrics(Collector):
         return [_family(name) for name in _MEANINGS]
 
     def collect(self) -> Iterable[GaugeMetricFamily]:
-        """The series of this scrape."""
+        """Yield the current metrics for a Prometheus scrape."""
         policies = self._values
         for name in _MEANINGS if policies else ():
             family = _family(name)

@@ -93,10 +93,10 @@ class DomainMetrics(Collector):
     def publish(
         self, cr_name: str, published: Mapping[str, Any], *, policy_name: str = "", strategies: Mapping[str, str]
     ) -> None:
-        """Replace a NodeWright's numbers with those of its status before truncation (CON-6).
+        """Update a NodeWright's metrics from its full status, before truncation for size (CON-6).
 
-        The conditions are the published ones. `policy_name` is empty without a policy. `strategies` maps compartments
-        to `fixed`, `linear` or `exponential`.
+        Only the conditions come from the status as it is published. `policy_name` is empty without a policy.
+        `strategies` maps compartments to `fixed`, `linear` or `exponential`.
         """
         self._published[cr_name] = {
             **_status_samples(published),
@@ -106,7 +106,10 @@ class DomainMetrics(Collector):
         }
 
     def hold(self, cr_name: str, reasons: Mapping[str, int], config: Mapping[str, int]) -> None:
-        """Replace the counts of held nodes by reason and of held keys by package. Absent ones have no series."""
+        """Set the counts of waiting nodes by reason, and of postponed configMap changes by package.
+
+        A reason or package that is not listed has no series.
+        """
         self._held[cr_name] = [((reason,), nodes) for reason, nodes in sorted(reasons.items())]
         self._config_held[cr_name] = [((package,), changed) for package, changed in sorted(config.items())]
 
@@ -115,7 +118,7 @@ class DomainMetrics(Collector):
         self._oldest_hold[cr_name] = since
 
     def names(self) -> list[str]:
-        """The CRs that have series."""
+        """Return the names of the NodeWrights that have series."""
         return list(self._published)
 
     def forget(self, cr_name: str) -> None:
@@ -137,7 +140,7 @@ class DomainMetrics(Collector):
         return [self._family(prefix, family) for prefix in self._prefixes for family in _FAMILIES]
 
     def collect(self) -> Iterable[GaugeMetricFamily]:
-        """The series of this scrape."""
+        """Yield the current metrics for a Prometheus scrape."""
         held, config = self._held, self._config_held
         published = [
             (cr, {**samples, "held_node_count": held.get(cr, []), "package_config_held": config.get(cr, [])})
@@ -183,10 +186,12 @@ def _condition_samples(published: Mapping[str, Any]) -> _Samples:
 
 
 def _package_samples(published: Mapping[str, Any]) -> _Samples:
-    """Count by package and version: the spec's version always, and another one while a node still has it.
+    """Count the nodes for each package and version.
 
-    Entries of removed packages and markers of other versions stay on nodes permanently (LIF-10, CHG-6). They are not
-    part of the rollout and are skipped, or their series would never end.
+    The version in the spec always has series. Another version has series only while a node still has it.
+
+    Nodes permanently keep the entries of removed packages, and `unknown` entries of other versions (LIF-10, CHG-6).
+    These entries are not part of the rollout. They are skipped, because their series would never end.
     """
     wanted = _versions(published.get("packageList") or "")
     # Even across 5,000 nodes few entries differ, so count first and then examine each distinct one.

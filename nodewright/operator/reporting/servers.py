@@ -100,7 +100,7 @@ def publisher(metrics: DomainMetrics, catalog: Catalog) -> Callable[[str, Mappin
 
 
 def _strategies(policy: Policy | None) -> dict[str, str]:
-    """Return each compartment's kind of strategy. A compartment does not inherit the default's (ROL-6, ROL-7)."""
+    """Return the strategy type of each compartment. The default strategy is not inherited (ROL-6, ROL-7)."""
     if policy is None or policy.spec is None:
         return {}
     default = policy.spec.default

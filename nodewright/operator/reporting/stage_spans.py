@@ -12,9 +12,10 @@ _propagator = TraceContextTextMapPropagator()
 
 
 def tell_stage(tracer: trace.Tracer, cr: str, node: str, job: Job) -> None:
-    """Emit the span of a finished Job. It needs only the Job, so a new leader can report earlier stages too.
+    """Emit the span of a finished Job.
 
-    A Job without a trace is skipped. Job times are whole seconds, so the span may start before its parent.
+    The span is built from the Job alone, so a new leader can report stages that the previous leader started. A Job
+    without a trace is skipped. Job times are whole seconds, so the span may start before its parent.
     """
     meta = job.metadata
     if keys.TRACEPARENT not in meta.annotations:

@@ -84,7 +84,10 @@ class ConfigMapWrites:
                 raise
 
     async def _take_back(self, cr: CR, write: ConfigMapWrite, target: Target[Any]) -> bool:
-        """Repair our own ConfigMap that lost its label and so left the watch. Returns False if it is not ours."""
+        """Restore a ConfigMap of this NodeWright that lost its label and so dropped out of the watch.
+
+        Return False if the ConfigMap has another owner.
+        """
         try:
             raw = await self._cluster.client.get(target.resource, target.name, namespace=target.namespace)
         except Absent as error:

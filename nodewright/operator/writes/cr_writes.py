@@ -25,14 +25,17 @@ class CRWrites:
         self._stores = stores
 
     async def refresh(self, name: str) -> None:
-        """Read the NodeWright live into the cache. Raises ApiError or TransportError, except for NotFound."""
+        """Refresh the cached NodeWright from the API server.
+
+        Raises ApiError or TransportError if the read fails. NotFound is not raised.
+        """
         await self._cluster.refresh(Target(api_resources.NODEWRIGHT, self._stores.nodewrights, name))
 
     async def add_finalizer(self, source: NodeWrightObject, tally: Tally) -> None:
-        """Add our finalizer to those that are there.
+        """Add the operator's finalizer, keeping all other finalizers.
 
         Raises:
-            StaleCache: the CR changed meanwhile or is gone.
+            StaleCache: the NodeWright changed concurrently or is gone.
             ApiError, TransportError: anything else.
         """
         present = self._present(source)
@@ -40,7 +43,10 @@ class CRWrites:
             await self._replace(source, present, (*present, keys.FINALIZER), tally)
 
     async def remove_finalizer(self, source: NodeWrightObject, tally: Tally) -> None:
-        """Remove only our finalizer. Raises as `add_finalizer` does, and `StaleCache` if the node cache lagged."""
+        """Remove the operator's finalizer, keeping all other finalizers.
+
+        Raises the same errors as `add_finalizer`. Also raises `StaleCache` if the Node cache was out of date.
+        """
         if keys.FINALIZER in self._present(source):
             await self._confirm_left(source.metadata.name)
             present = self._present(source)
@@ -55,10 +61,10 @@ class CRWrites:
         return held.metadata.finalizers
 
     async def _confirm_left(self, cr: str) -> None:
-        """List the nodes with the NodeWright's label live, and check that the cache agrees (LIF-2).
+        """Check that the cache is up to date for the nodes that have the NodeWright's label, with a live list (LIF-2).
 
-        A new leader's watch may lag behind its predecessor's writes, and once the NodeWright is gone nothing would
-        release its cordons.
+        A new leader's watch may lag behind the previous leader's writes. If the finalizer were removed on stale data,
+        nothing would uncordon the NodeWright's nodes.
         """
         try:
             answer = await self._cluster.client.list(
@@ -81,7 +87,7 @@ class CRWrites:
     async def _replace(
         self, source: NodeWrightObject, present: tuple[str, ...], wanted: tuple[str, ...], tally: Tally
     ) -> None:
-        """Replace the finalizers if they are unchanged. Writes to other fields cause no conflict."""
+        """Replace the finalizers, provided that they still equal `present`. Changes to other fields are no conflict."""
         meta = source.metadata
         target = Target(api_resources.NODEWRIGHT, self._stores.nodewrights, meta.name, meta.uid)
         body = [

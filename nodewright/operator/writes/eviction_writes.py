@@ -1,6 +1,7 @@
 """Removes pods from a draining node, by eviction or deletion (INT-6, INT-7).
 
-A rejection affects only that pod. It is remembered with its message, and the next plan schedules the retry.
+A rejected request affects only its own pod. The rejection and its message are remembered, and the next plan schedules
+the retry.
 """
 
 import logging
@@ -36,14 +37,17 @@ _NAMED: Final = re.compile(r"The disruption budget (\S+) ")
 
 
 def _with_budget(error: ApiError, namespace: str) -> str:
-    """Return the message with the budget's name. The causes have it only next to pod counts that keep changing."""
+    """Return the error's message with the name of the PodDisruptionBudget appended.
+
+    Only the name is taken from the error's causes, because they also contain pod counts that keep changing.
+    """
     found = (_NAMED.search(cause.message) for cause in error.details.causes)
     name = next((match[1] for match in found if match is not None), None)
     return error.message if name is None else f"{error.message} (PodDisruptionBudget {namespace}/{name})"
 
 
 class EvictionWrites:
-    """Evicts or deletes pods, each once."""
+    """Evicts or deletes pods, and does not repeat a request that is in flight or was just accepted."""
 
     def __init__(self, client: Client, clock: Clock, evicted: Evicted) -> None:
         self._client = client

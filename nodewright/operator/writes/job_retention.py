@@ -30,7 +30,7 @@ Surplus = Callable[[Iterable[Job], int], list[Job]]
 
 
 class JobRetention:
-    """Deletes surplus Jobs shortly after Jobs change. Runs on the leader."""
+    """Deletes the finished Jobs that exceed `JOB_RETAIN`, shortly after any Job changes. Runs on the leader."""
 
     def __init__(self, client: Client, stores: Stores, *, retain: int, surplus: Surplus) -> None:
         self._cluster = Cluster(client)
@@ -38,12 +38,12 @@ class JobRetention:
         self._retain = retain
         self._surplus = surplus
         self._refused: dict[str, float] = {}
-        """The UIDs of Jobs whose deletion was rejected, and until when other Jobs are deleted instead."""
+        """Maps the UID of each Job whose deletion was rejected to the time until which that Job is skipped."""
         self._changed = anyio.Event()
         stores.jobs.subscribe(lambda _change: self._changed.set())
 
     async def run(self) -> None:
-        """Sweep after changes, at most every ten seconds and with back-off after failures, until cancelled."""
+        """Call `sweep` after Jobs change, at most every ten seconds, until cancelled. Back off after a failure."""
         failures = 0
         while True:
             if await self.sweep():
@@ -56,9 +56,10 @@ class JobRetention:
             self._changed = anyio.Event()
 
     async def sweep(self) -> bool:
-        """Delete the surplus Jobs, and return whether all were deleted.
+        """Delete the finished Jobs that exceed `JOB_RETAIN`, and return whether all of them were deleted.
 
-        One rejection does not stop the sweep. Many rejections, or any other failure, leave the rest for the next one.
+        One rejection does not stop the sweep. After many rejections or any other failure, the remaining Jobs are left
+        for the next sweep.
         """
         if len(self._stores.jobs.keys()) <= self._retain:
             return True

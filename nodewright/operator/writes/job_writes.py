@@ -1,4 +1,4 @@
-"""Writes to Jobs and their pods (JOB)."""
+"""Creates, updates and deletes Jobs and deletes their pods. The JOB rules specify this."""
 
 import logging
 from datetime import datetime
@@ -44,7 +44,7 @@ LOG_BYTES: Final = 8192
 
 
 class JobWrites:
-    """Creates, marks, suspends, nudges and deletes Jobs; deletes failed pods."""
+    """Creates, annotates, suspends and deletes Jobs, and deletes their failed pods."""
 
     def __init__(self, cluster: Cluster, stores: Stores, clock: Clock) -> None:
         self._cluster = cluster
@@ -62,11 +62,13 @@ class JobWrites:
         self._gone[job.metadata.name] = now
 
     async def create(self, cr: CR, node: str, create: JobCreate, memory: WriteMemory, tally: Tally) -> float | None:
-        """Create a stage's Job, unless it is backing off after a rejection or its name has just become free.
+        """Create a stage's Job. Return the seconds until a retry, if one is needed.
 
-        Returns the seconds until a retry, if one is needed. A rejection changes nothing and stops nothing else
-        (LIF-12). The name makes the create idempotent: after a lost response the same name is used again, and
-        AlreadyExists counts as success if the Job is ours (trap 56).
+        The create is postponed during the backoff after a rejection, and just after a Job with the same name was
+        deleted. A rejection changes nothing and stops no other write (LIF-12).
+
+        The name makes the create idempotent: after a lost response the same name is used again, and AlreadyExists
+        counts as success if the Job is ours (trap 56).
 
         Raises:
             ApiError, TransportError: the server failed or did not respond.
@@ -95,7 +97,7 @@ class JobWrites:
         return None
 
     async def _taken(self, cr: CR, create: JobCreate, memory: WriteMemory, error: AlreadyExists) -> float | None:
-        """Handle a name that is taken, by our own uncached Job or by one that must not be touched (JOB-9)."""
+        """Handle AlreadyExists: succeed if the existing Job is ours and not cached yet, otherwise back off (JOB-9)."""
         target = self._target(create.name)
         before = target.store.get(target.key)
         found = await self._cluster.refresh(target)
@@ -107,10 +109,10 @@ class JobWrites:
         return self._refuse(memory, held, text=error.message, reason=ALREADY_EXISTS)
 
     async def mark(self, mark: JobMark, tally: Tally) -> None:
-        """Mark the Job's outcome as recorded and set its TTL, in one write (JOB-3).
+        """Annotate the Job to say that its outcome is stored on the node, and set its TTL in the same write (JOB-3).
 
-        This is the Job's last write, so it also clears `managedFields`, which accounts for a third of its cost to the
-        API server.
+        This is the Job's last write, so it also clears `managedFields`, which makes up a third of what the Job costs
+        the API server.
         """
         meta = mark.job.metadata
         body = {
@@ -135,7 +137,7 @@ class JobWrites:
         await self._cluster.patch(self._target(meta.name, meta.uid), body, PatchType.MERGE)
 
     async def delete(self, delete: JobDelete, memory: WriteMemory, tally: Tally) -> None:
-        """Delete a Job in the foreground if it is still what the plan saw (JOB-8)."""
+        """Delete a Job with foreground propagation, unless it changed after the plan was made (JOB-8)."""
         meta = delete.job.metadata
         if meta.deletion_timestamp is not None:
             return
@@ -179,7 +181,7 @@ class JobWrites:
         await self._cluster.patch(target, body, PatchType.STRATEGIC, subresource="status")
 
     async def _last_words(self, pod: Pod) -> str:
-        """The last log lines of the interrupt's container, or why it waits, at most 8 KiB; best effort (JOB-13)."""
+        """Return the last 8 KiB of the interrupt container's log, or the reason why there is no log (JOB-13)."""
         text, silence = "", "no output"
         ran = [s.name for s in pod.status.init_container_statuses if not s.state.waiting or s.last_state.terminated]
         container = SERVICES_CONTAINER if SERVICES_CONTAINER in ran else CONTAINER
@@ -197,7 +199,7 @@ class JobWrites:
         return text.encode()[-LOG_BYTES:].decode(errors="ignore")
 
     async def delete_pod(self, delete: PodDelete, tally: Tally) -> None:
-        """Delete a failed pod normally, by UID (JOB-7)."""
+        """Delete a failed pod by UID, with its normal grace period (JOB-7)."""
         meta = delete.pod.metadata
         if meta.deletion_timestamp is not None:
             return
@@ -218,7 +220,11 @@ class JobWrites:
 
 
 def _version(target: Target[Job], meta: ObjectMeta) -> str:
-    """Return the delete's precondition: the newest version that reads as the plan saw it, else the plan's own."""
+    """Return the resource version to use as the precondition of a delete.
+
+    If the cached Job is unchanged since the plan, this is the newest known version. Otherwise it is the version that
+    the plan saw.
+    """
     held = target.store.get(target.key)
     if held is not None and held.metadata is meta:
         return target.resource_version or meta.resource_version

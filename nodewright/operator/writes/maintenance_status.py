@@ -29,7 +29,10 @@ RETRY_SECONDS: Final = 10.0
 
 
 class MaintenanceStatus:
-    """Publishes the policies' status on the leader. Create it once: the stores keep their subscribers."""
+    """Publishes the status of MaintenancePolicies on the leader.
+
+    Create only one, because its store subscriptions are never removed.
+    """
 
     def __init__(
         self,
@@ -50,7 +53,7 @@ class MaintenanceStatus:
         stores.nodewrights.subscribe(lambda change: None if change.old and change.new else self._touch())
 
     async def run(self) -> None:
-        """Publish after each change and at each boundary of a calendar, until cancelled."""
+        """Publish after each change, and whenever a maintenance window or freeze starts or ends, until cancelled."""
         try:
             while True:
                 self._changed.clear()
@@ -61,7 +64,7 @@ class MaintenanceStatus:
             self._metrics.publish((), 0.0)
 
     async def _publish(self) -> float | None:
-        """Returns the seconds until the next deadline, if there is one."""
+        """Publish all statuses and metrics. Return the seconds until they must be published again, or None."""
         stores, ledger, now = self._stores, self._ledger, self._clock.now().timestamp()
         policies = self._catalog.maintenance()
         ledger.refresh(policies, stores.nodewrights.keys(), stores.nodes.values(), self._journal)
@@ -72,7 +75,7 @@ class MaintenanceStatus:
         return max(0.0, min(deadlines) - self._clock.now().timestamp()) if deadlines else None
 
     async def _write(self, name: str, now: float) -> bool:
-        """Write the status if it differs. Returns False if that failed."""
+        """Write the policy's status if it differs from the stored status. Return False if the write failed."""
         source = self._stores.maintenance.get(name)
         account = self._ledger.accounts[name]
         if source is None or account.policy not in self._catalog.maintenance():

@@ -1,7 +1,7 @@
 """Converts a plan's node patch to a JSON patch (CON-11).
 
-The patch first tests the node's UID, and tests each key's planned-from value before changing it. It therefore never
-overwrites an unseen change, or another node with the same name. The functions are pure.
+The patch first tests the node's UID. Before it changes a label or annotation, it tests that the value is still what the
+plan saw. It therefore never overwrites an unseen change, or another node with the same name. The functions are pure.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,10 +15,10 @@ Operation = dict[str, Any]
 
 
 def operations(node: Node, patch: NodePatch, *, resource_version: str) -> list[Operation]:
-    """Return the operations for `node`; empty if nothing would change.
+    """Return the JSON patch operations for `node`, or an empty list if nothing would change.
 
-    `resource_version` is the newest version at which the node read like this. Two nodes that give equal lists pass the
-    same tests, which distinguishes a rejection from a lost race.
+    `resource_version` is the newest version at which the node had this content. If the live node gives the same
+    operations as the cached node, all tests hold. Callers use that to tell an invalid patch from a concurrent change.
     """
     parts = [
         *map_operations("/metadata/annotations", node.metadata.annotations, patch.annotations),
@@ -32,10 +32,13 @@ def operations(node: Node, patch: NodePatch, *, resource_version: str) -> list[O
 
 
 def condition_operations(node: Node, entries: Sequence[Mapping[str, Any]]) -> list[Operation] | None:
-    """Return operations that write conditions along with our keys, or None if they need a separate request.
+    """Return operations that write the conditions in the same patch as the labels and annotations.
 
-    An existing condition is replaced at its index, after a test of its type. A missing one is appended. The caller must
-    ensure that the same patch proves that the node had none of our keys, or a stale cache could duplicate a type.
+    Return None if the conditions need a separate request. An existing condition is replaced at its index, after a test
+    of its type. A missing condition is appended.
+
+    With a stale cache, appending could duplicate a condition. To prevent that, the caller's patch must also test that
+    the node does not have the NodeWright's status annotation yet.
     """
     places = {condition.type: place for place, condition in enumerate(node.status.conditions)}
     if not places or len(places) != len(node.status.conditions):
@@ -54,7 +57,10 @@ def condition_operations(node: Node, entries: Sequence[Mapping[str, Any]]) -> li
 
 
 def map_operations(path: str, current: Mapping[str, str], changes: Mapping[str, str | None]) -> Iterator[Operation]:
-    """Yield operations for the labels or annotations at `path`. Each tests its `current` value; None removes a key."""
+    """Yield operations that apply `changes` to the labels or annotations at `path`.
+
+    Each key is first tested against its value in `current`. A new value of None removes the key.
+    """
     if not changes:
         return
     if not current:

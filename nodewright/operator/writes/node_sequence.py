@@ -1,4 +1,4 @@
-"""The writes of one node, in an order that lets the next plan repeat what a crash interrupted (LIF-12, JOB-3)."""
+"""Makes the writes of one node, ordered so that the next plan can finish them after a crash (LIF-12, JOB-3)."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext
@@ -49,12 +49,12 @@ Admit = Callable[[CR, NodePlan], AbstractContextManager[bool]]
 
 
 def admit_all(_cr: CR, _plan: NodePlan) -> AbstractContextManager[bool]:
-    """Admit every plan."""
+    """Allow the writes of every plan. This is the default `Admit`."""
     return nullcontext(enter_result=True)
 
 
 class NodeSequence:
-    """Applies a `NodePlan`."""
+    """Applies a `NodePlan`, one write at a time."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class NodeSequence:
         batch_shown: Callable[[str], Awaitable[None]],
         admit: Admit = admit_all,
     ) -> None:
-        """`batch_shown(cr)` waits briefly for the status that shows a new batch."""
+        """`batch_shown(cr)` waits briefly until the NodeWright's stored status shows its new batch."""
         self._admit = admit
         self._nodes = nodes
         self._evictions = evictions
@@ -78,11 +78,13 @@ class NodeSequence:
         self._batch_shown = batch_shown
 
     async def carry_out(self, cr: CR, plan: NodePlan, memory: WriteMemory, tally: Tally) -> float | None:
-        """Apply every step of the plan. Returns the seconds until a rejected write should be retried, if any.
+        """Apply every step of the plan. Return the seconds until a rejected write should be retried, if any.
 
-        The first failure raises and ends the sequence, except for a rejected Job (LIF-12). The Node is read live before
-        a Job is deleted, and before one is created for an entry of an earlier reconcile: after a freeze or a change of
-        leader, the cache of Jobs may be ahead of the cache of Nodes.
+        The first failure raises and ends the sequence, except for a rejected Job (LIF-12).
+
+        The Node is read live before a Job is deleted, and before a Job is created for an entry that a previous
+        reconcile wrote. The reason is that the Job cache may be ahead of the Node cache after the process was suspended
+        or the leader changed.
         """
         with self._admit(cr, plan) as is_admitted:
             return await self._carry_out(cr, plan, memory, tally) if is_admitted else 0.0

@@ -1,4 +1,4 @@
-"""Writes to Nodes: one merged patch of our keys (CON-11), and our two conditions (CON-8)."""
+"""Writes to Nodes: one merged patch of labels, annotations and spec (CON-11), and the two conditions (CON-8)."""
 
 import logging
 from contextlib import suppress
@@ -63,14 +63,15 @@ class NodeWrites:
         self._clock = clock
 
     async def patch(self, plan: NodePlan, tally: Tally) -> bool:
-        """Write the node's patch if its keys are as the plan saw them. Returns whether conditions were included.
+        """Patch the node, provided that the values to change are still what the plan saw.
 
-        A Node's status subresource accepts labels and annotations (but not the spec), so keys and conditions share one
-        request where possible. Node requests are the main cost of a rollout.
+        Return whether the same request also wrote the conditions. A Node's status subresource accepts labels and
+        annotations (but not the spec), so they share one request with the conditions where possible. Node requests are
+        the main cost of a rollout.
 
         Raises:
-            StaleCache: the keys changed, or the node was deleted or replaced; the cache was refreshed (trap 35).
-            Invalid: the tests hold on the live node, so the patch itself is wrong.
+            StaleCache: the values changed, or the node is gone or replaced; the cache was refreshed (trap 35).
+            Invalid: the live node passes all test operations, so the patch itself is wrong.
             ApiError, TransportError: anything else.
         """
         if plan.patch is None:
@@ -103,7 +104,8 @@ class NodeWrites:
     async def _released(self, target: Target[Node], plan: NodePlan, live: Node | None, tally: Tally) -> bool:
         """Retry an uncordon against the live node, and return whether it succeeded (CON-11).
 
-        If other clients write the node very often, every cached version is outdated and it would stay cordoned.
+        If other clients write the node very often, every cached version is outdated. Without this retry, the node would
+        stay cordoned.
         """
         for _ in range(_RELEASE_TRIES):
             if live is None or not _may_be_released(live, plan):
@@ -136,10 +138,10 @@ class NodeWrites:
         return node_patch.condition_operations(plan.node, entries) or []
 
     async def confirm(self, plan: NodePlan) -> None:
-        """Read the node live, so that nothing is deleted because of a stale cache (LIF-2).
+        """Check that the live node still matches the plan, so that no Job is deleted because of a stale cache (LIF-2).
 
-        A patch tests only the keys that it changes, and a new leader's Node cache may lag behind its Job cache. Other
-        software's annotations and conditions are ignored, since they may change constantly.
+        A patch tests only the labels and annotations that it changes, and a new leader's Node cache may lag behind its
+        Job cache. Other software's annotations and conditions are ignored, since they may change constantly.
 
         Raises:
             StaleCache: the node differs from the plan's, or is gone; the cache was refreshed.
@@ -168,7 +170,10 @@ class NodeWrites:
         )
 
     async def look_again(self, plan: NodePlan) -> None:
-        """Try to read the node live after a lost response, since the next reconcile may come before the watch event."""
+        """Try to refresh the cached node after a lost response.
+
+        The next reconcile may start before the watch reports the write.
+        """
         with anyio.move_on_after(_LOOK_SECONDS), suppress(ApiError, TransportError):
             await self._cluster.refresh(self._target(plan.node))
 
@@ -197,10 +202,10 @@ class NodeWrites:
         return _template.decode(raw).spec.template.spec.node_name
 
     async def conditions(self, plan: NodePlan, tally: Tally) -> None:
-        """Write our conditions with a strategic merge patch that includes the node's UID.
+        """Write the NodeWright's node conditions with a strategic merge patch that includes the node's UID.
 
-        If the node has a type twice, such a patch changes only the first entry or is rejected (B146). The whole list is
-        then rewritten without duplicates, after a test of the live list.
+        If the node lists a condition type twice, such a patch changes only the first entry or is rejected (B146). The
+        whole list is then rewritten without duplicates, after a test of the live list.
         """
         if not plan.conditions:
             return
@@ -264,7 +269,10 @@ class NodeWrites:
         return Target(api_resources.NODE, self._stores.nodes, node.metadata.name, node.metadata.uid)
 
     def _version(self, node: Node) -> str:
-        """Return the newest version at which the node is unchanged for us. Heartbeats raise it without a change."""
+        """Return the newest resource version at which the node's cached fields are the same as in `node`.
+
+        Heartbeats raise the version without changing those fields.
+        """
         held = self._stores.nodes.get(node.metadata.name)
         newest = self._stores.nodes.resource_version(node.metadata.name) if held is node else None
         return newest or node.metadata.resource_version
@@ -275,12 +283,12 @@ def _labels_of_others(node: Node, patch: NodePatch) -> dict[str, str]:
 
 
 def _taints_of_others(node: Node, patch: NodePatch) -> set[Taint]:
-    """Return the taints that neither the patch nor a cordon accounts for."""
+    """Return the node's taints, except those that the patch adds or removes and the taint of a cordon."""
     return {each for each in node.spec.taints if each.key != UNSCHEDULABLE} - {patch.add_taint, *patch.remove_taints}
 
 
 def _moved(live: Node, plan: NodePlan) -> bool:
-    """Whether the order of the node's conditions differs from the plan's."""
+    """Whether the live node's list of condition types differs from the list that the plan saw."""
     return [each.type for each in live.status.conditions] != [each.type for each in plan.node.status.conditions]
 
 
@@ -291,7 +299,7 @@ def _deciding(node: Node) -> tuple[object, ...]:
 
 
 def _may_be_released(live: Node, plan: NodePlan) -> bool:
-    """Whether the plan releases the node's last cordon, and only the resource version has changed since."""
+    """Whether the plan uncordons the node, and nothing that the uncordon depends on has changed on the live node."""
     if plan.patch is None or plan.patch.unschedulable is not False:
         return False
     return _operations(live, plan, "") == _operations(plan.node, plan, "") and _cordons(live) == _cordons(plan.node)

@@ -1,7 +1,8 @@
-"""Single writes whose responses go into the store immediately (traps 35, 36). All writers are built on these.
+"""Makes single API writes and puts each response into the cache immediately (traps 35, 36).
 
-A rejection that indicates a stale cache triggers a live read into the store and raises `StaleCache`, so that the
-NodeWright is planned again from current state. All other errors of the transport are passed to the caller.
+The other modules of this package write through this module. If a rejection shows that the cache is stale, the object is
+read live into the store and `StaleCache` is raised, so that the NodeWright is planned again from current state. All
+other errors are passed to the caller.
 """
 
 from collections.abc import Mapping, Sequence
@@ -23,7 +24,7 @@ class StaleCache(Exception):  # noqa: N818 - not an error: the reason to plan ag
 
 
 class Target(msgspec.Struct, Generic[T], frozen=True):
-    """One object and the store of its kind. `label` is the label that the store's watch selects on, if any."""
+    """The object to write, and the store that caches it. `label` is the label that the store's watch selects on."""
 
     resource: Resource
     store: Store[T]
@@ -139,7 +140,7 @@ class Cluster:
             target.store.observe(raw)
 
     async def refresh(self, target: Target[T]) -> T | None:
-        """Read the object live into the store. Returns None if it is absent or outside the store's scope."""
+        """Read the object live into the store. Return None if it does not exist or lacks the watched label."""
         # Take the UID before the request: meanwhile the watch may deliver a new object with the same name.
         held = target.store.get(target.key)
         uid = target.uid if held is None else held.metadata.uid

@@ -1,8 +1,8 @@
-"""Remembers each NodeWright's rejected writes, for the next plan and for back-off.
+"""Remembers each NodeWright's rejected writes, for the next plan and for backoff.
 
 Planning is pure and proposes a rejected write again in every reconcile. The rejection therefore goes into
-`Snapshot.refused`, and the write is held back until it is due. Losing this state in a restart only causes one extra
-attempt.
+`Snapshot.refused`, and the write is skipped until its backoff has passed. Losing this state in a restart only causes
+one extra attempt.
 """
 
 from collections.abc import Mapping
@@ -53,7 +53,7 @@ class Answers:
         self._held.pop(key, None)
 
     def drop(self, *kinds: str) -> None:
-        """Drop the rejections of these kinds, because their desired state has changed."""
+        """Drop the rejections for objects of these kinds, because the desired state of those objects has changed."""
         self._held = {key: held for key, held in self._held.items() if key.kind not in kinds}
 
     def count(self, key: WriteKey) -> int:

@@ -1,7 +1,7 @@
-"""Writes the status of NodeWrights as a patch, paced by two rules (CON-6).
+"""Writes the status of NodeWrights as patches, at a limited rate (CON-6).
 
-A change of phase or batch is written within a second. Anything else is written at a rate bounded by the size of the
-status. Only the newest draft of a NodeWright is kept, and it is built when it may be written.
+A change of phase or batch is written within a second. Other changes are written less often the larger the status is.
+Only the newest `StatusDraft` of a NodeWright is kept, and the full status is built from it only when a write is due.
 """
 
 import logging
@@ -33,9 +33,9 @@ SHORTEST: Final = 1.0
 BYTES_PER_SECOND: Final = 32 * 1024
 """The rate of writes that only show progress. Their cost grows with the whole status, not with the change."""
 SHOWN_SECONDS: Final = 0.5
-"""How long the Jobs of a new batch wait for the status that shows it."""
+"""How long the creation of a new batch's Jobs waits for the status to show the batch."""
 LISTED_WHOLE: Final = 100
-"""A list of more nodes is logged in full only when it is new; after that only its changes are logged."""
+"""A list with more nodes than this is logged in full only the first time. After that only its changes are logged."""
 FLUSH_SECONDS: Final = 3.0
 LEAST_SECONDS: Final = 300.0
 """How long only the minimal status is written after the full one was rejected for its size (LIF-4b).
@@ -110,13 +110,13 @@ class StatusWriter:
         self._group: TaskGroup | None = None
 
     def start(self, group: TaskGroup) -> None:
-        """Start writing, in tasks of `group`."""
+        """Enable status writes. They run as tasks in `group`."""
         self._group = group
         for lane in self._lanes.values():
             lane.driven = False
 
     def offer(self, source: NodeWrightObject, published: Mapping[str, Any], draft: StatusDraft) -> None:
-        """Publish `draft`, made from `source`, when it is due. It replaces the pending draft."""
+        """Queue `draft`, which was made from `source`, as the next status to write. It replaces any pending draft."""
         name = source.metadata.name
         lane = self._lanes.get(name)
         if lane is None or lane.uid != source.metadata.uid:
@@ -134,9 +134,10 @@ class StatusWriter:
             self._group.start_soon(self._drive, name, lane)
 
     async def wait_shown(self, name: str) -> None:
-        """Wait until status shows the new batch, so that its Jobs appear after it (CON-6).
+        """Wait until the stored status shows the new batch, so that the batch's Jobs are created afterwards (CON-6).
 
-        Returns immediately unless that write is pending, and at most `SHOWN_SECONDS` after it was offered.
+        Return immediately if no such status write is pending. Stop waiting `SHOWN_SECONDS` after that status was
+        queued.
         """
         lane = self._lanes.get(name)
         if lane is not None and lane.shown is not None and (left := lane.shown_by - anyio.current_time()) > 0:
@@ -178,7 +179,7 @@ class StatusWriter:
             lane.driven = False
 
     def _due(self, lane: _Lane, offer: _Offer) -> float:
-        """When the offer may be written."""
+        """Return the earliest time at which the pending status may be written."""
         # A new batch comes right after the write that ends the last one, and its Jobs wait, so it is paced separately.
         last = lane.last_batch_start if offer.draft.at_once else lane.last_write
         # A truncated status is built from all nodes, however little is left of it.
@@ -187,7 +188,7 @@ class StatusWriter:
         return max(last + interval, lane.not_before)
 
     async def _write(self, name: str, lane: _Lane) -> None:
-        """Write the newest offer, unless it is outdated or changes nothing."""
+        """Write the newest pending status, unless it is outdated or changes nothing."""
         offer, lane.newest = lane.newest, None
         current = self._stores.nodewrights.get(name)
         if offer is None or current is None or current.metadata.uid != offer.source.metadata.uid:
@@ -259,7 +260,7 @@ class StatusWriter:
 
 
 def _patch(current: NodeWrightObject, status: Mapping[str, Any]) -> bytes:
-    """The merge patch from the stored status to this one; empty if they are equal."""
+    """Return the merge patch from the stored status to `status`, or empty bytes if they are equal."""
     before = nesting.decode(current.status)
     patch = difference(before if isinstance(before, dict) else {}, status)
     return msgspec.json.encode(patch) if patch else b""
@@ -286,7 +287,10 @@ def _is_truncated(status: Mapping[str, Any]) -> bool:
 
 
 def _log_pruned(name: str, lane: _Lane, status: Mapping[str, Any], written: NodeWrightObject) -> None:
-    """Log once which fields the API server pruned: a rollout that cannot record its batches waits forever."""
+    """Log once which status fields the API server dropped because the CRD does not have them.
+
+    A rollout that cannot record its batches waits forever.
+    """
     kept = PublishedStatus(written.status)
     pruned = tuple(sorted(field for field, value in status.items() if value is not None and field not in kept))
     if pruned and pruned != lane.pruned:

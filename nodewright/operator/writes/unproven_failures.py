@@ -1,7 +1,7 @@
-"""Counts a stage's consecutive failures that were not the package's fault, between one Job and the next (JOB-6).
+"""Counts how many times in a row a stage failed for reasons other than its package (JOB-6).
 
-The count is an annotation on the Job, and is kept here only while no Job exists. Losing it only shortens the back-off,
-so counts that can no longer be used are dropped.
+The count is an annotation on the Job. This module keeps it between the deletion of one Job and the creation of the
+next. Losing a count only shortens the backoff, so counts that can no longer be used are dropped.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -40,7 +40,7 @@ class Unproven:
         self._counts[meta.name] = _Count(count, meta.uid, node, package, now)
 
     def forget(self, job_name: str) -> None:
-        """Drop the count once the next Job exists and carries it."""
+        """Drop the count for this Job name. Call this once the replacement Job exists and has the count."""
         self._counts.pop(job_name, None)
 
     def drop(
@@ -48,8 +48,9 @@ class Unproven:
     ) -> None:
         """Drop the counts that are no longer needed.
 
-        That is the case if the next Job exists (`job_uid` finds it by name after a lost response), if the node (a UID)
-        or the package (a label) is gone, or if the count has expired.
+        A count is dropped if its replacement Job exists, if its node or package is gone, or if it has expired. `nodes`
+        has node UIDs and `packages` has package label values. `job_uid` looks up a Job by name, which finds a
+        replacement even if the response to its creation was lost.
         """
         self._counts = {
             name: each
@@ -61,5 +62,5 @@ class Unproven:
         }
 
     def by_job(self) -> Mapping[str, int]:
-        """The counts, as `Snapshot.unproven` has them."""
+        """Return the counts by Job name, for `Snapshot.unproven`."""
         return {name: each.count for name, each in self._counts.items()}

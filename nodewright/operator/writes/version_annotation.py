@@ -18,7 +18,10 @@ _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class VersionAnnotation:
-    """Writes the annotation once per NodeWright and process, so it cannot loop with a tool that reverts it."""
+    """Annotates each NodeWright with the operator's version.
+
+    A process tries only once for each NodeWright, so that it cannot loop with a tool that reverts the annotation.
+    """
 
     def __init__(self, cluster: Cluster, stores: Stores, version: str) -> None:
         self._cluster = cluster
@@ -28,7 +31,7 @@ class VersionAnnotation:
         """The UID of each NodeWright that needs no further attempt, by name."""
 
     async def record(self, source: NodeWrightObject) -> None:
-        """Write the annotation if it is due. A failure is logged: no rollout waits for this annotation."""
+        """Write the annotation if it is missing or outdated. A failure is only logged and delays no rollout."""
         meta = source.metadata
         if self._handled.get(meta.name) == meta.uid or meta.deletion_timestamp is not None:
             return
@@ -45,7 +48,7 @@ class VersionAnnotation:
             _log.info("NodeWright %s: annotation %s was not written: %s", meta.name, keys.OPERATOR_VERSION, error)
 
     def forget(self, name: str) -> None:
-        """Drop what is known of a deleted NodeWright."""
+        """Drop the record that a deleted NodeWright was annotated."""
         self._handled.pop(name, None)
 
 
@@ -64,7 +67,10 @@ class _Object(msgspec.Struct):
 
 
 def _is_in_manifest(live: bytes) -> bool:
-    """Whether an applied manifest sets the annotation: changing it would show as drift, or cause an apply conflict."""
+    """Whether the user's applied manifest sets the annotation.
+
+    Changing it would then show as drift or cause an apply conflict.
+    """
     meta = msgspec.json.decode(live, type=_Object).metadata
     return f'"{keys.OPERATOR_VERSION}"' in meta.annotations.get(_LAST_APPLIED, "") or any(
         f"f:{keys.OPERATOR_VERSION}" in manager.fields.get("f:metadata", {}).get("f:annotations", {})

@@ -1,4 +1,7 @@
-"""The executor's state for a NodeWright between reconciles. Losing it only causes an extra attempt (LIF-2)."""
+"""What the executor remembers about a NodeWright between reconciles.
+
+Losing this state only causes an extra attempt (LIF-2).
+"""
 
 from dataclasses import dataclass, field
 from typing import Final, Protocol
@@ -13,7 +16,7 @@ from nodewright.operator.writes.refusals import Answers
 from nodewright.operator.writes.unproven_failures import Unproven
 
 EVICTED_SECONDS: Final = 30.0
-"""How long an accepted eviction counts as in progress before the pod shows it."""
+"""How long an accepted eviction counts as in progress while the cached pod is not yet terminating."""
 
 
 @dataclass(slots=True)
@@ -50,29 +53,35 @@ class WriteMemory:
     answers: Answers = field(default_factory=Answers)
     unproven: Unproven = field(default_factory=Unproven)
     running: dict[WriteKey, Pick | None] = field(default_factory=dict)
-    """The queued and in-flight writes, with the pick that each node will have."""
+    """The queued and in-flight writes, with the batch assignment (`Pick`) that each node will have afterwards."""
     given: dict[int, int] = field(default_factory=dict)
-    """Maps the newest rollout to the next order number after all picks written in it."""
+    """Maps the newest rollout to the next unused number in the order in which nodes are selected for batches."""
     stale: dict[WriteKey, int] = field(default_factory=dict)
-    """How often in a row an object's writes met a stale cache."""
+    """How many times in a row each object's writes failed because of a stale cache."""
     in_doubt: dict[str, InDoubt] = field(default_factory=dict)
-    """Patches with a lost response, by node, until another of our patches succeeds there."""
+    """The patches whose response was lost, by node. Each is kept until another patch of that node succeeds."""
     told: set[str] = field(default_factory=set)
-    """The UIDs of Jobs whose end was reported (OBS-4), until they are marked."""
+    """The UIDs of Jobs whose span was emitted (OBS-4) and that are not yet annotated as recorded."""
 
     def note(self, pick: Pick | None) -> None:
-        """Record a written pick. Its order number is used, whatever happens to the node (ROL-14)."""
+        """Record that a node's batch assignment (`Pick`) was written. Its order number is never reused (ROL-14)."""
         newest = max(self.given, default=0)
         if pick is not None and pick.rollout >= newest:
             self.given = {pick.rollout: max(self.given.get(pick.rollout, 0), pick.order + 1)}
 
     def doubt(self, plan: NodePlan) -> None:
-        """Record a patch with an unknown result. If it was stored, no later plan will have its events (JOB-17)."""
+        """Remember a patch whose response was lost, with its events.
+
+        If the patch was stored, no later plan will produce those events again (JOB-17).
+        """
         if plan.patch is not None and plan.patch.annotations and plan.events:
             self.in_doubt[plan.node.name] = InDoubt(plan.node.metadata.uid, plan.patch, plan.events)
 
     def proven(self, plan: NodePlan) -> tuple[Event, ...]:
-        """Return, once, the events of a patch that the node now shows was stored, except those that `plan` has."""
+        """Return the events of a patch whose response was lost, if the node now shows that the patch was stored.
+
+        The events are returned only once. Events that `plan` already contains are omitted.
+        """
         found = self.in_doubt.get(plan.node.name)
         if found is None or not found.shown_by(plan.node):
             return ()
@@ -81,7 +90,10 @@ class WriteMemory:
 
 
 class Evicted:
-    """The UIDs of pods that any NodeWright has just evicted, until the watch shows them terminating (INT-6)."""
+    """The UIDs of the pods that any NodeWright has just evicted.
+
+    They cover the time until the watch shows the pods terminating (INT-6).
+    """
 
     def __init__(self) -> None:
         self._until: dict[str, float] = {}
@@ -93,7 +105,7 @@ class Evicted:
         return uid in self.asked or uid in self
 
     def note(self, uid: str) -> None:
-        """The eviction was accepted, or there was nothing to evict."""
+        """Record that the pod's eviction was accepted, or that the pod was already gone."""
         now = anyio.current_time()
         self._until = {each: until for each, until in self._until.items() if until > now}
         self._until[uid] = now + EVICTED_SECONDS
@@ -102,7 +114,10 @@ class Evicted:
         return self._until.get(uid, 0.0) > anyio.current_time() if isinstance(uid, str) else False
 
     def clear(self) -> None:
-        """Forget all evictions. Another leader may have acted since, so only the watch is reliable."""
+        """Forget all evictions when leadership ends.
+
+        The next leader may act on the pods, so only the watch is reliable.
+        """
         self._until.clear()
 
 
@@ -110,7 +125,7 @@ class Enqueue(Protocol):
     """Enqueues a NodeWright for another reconcile."""
 
     def __call__(self, name: str, *, after: float = 0.0, trigger: str) -> None:
-        """Enqueue it after `after` seconds. `trigger` is a low-cardinality name for the cause."""
+        """Enqueue the NodeWright after `after` seconds. `trigger` is a low-cardinality name for the cause."""
 
 
 @dataclass(slots=True)

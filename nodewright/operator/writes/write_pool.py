@@ -13,11 +13,14 @@ from nodewright.model.node_plan import Urgency
 
 Work = Callable[[], Awaitable[None]]
 OLDEST_EVERY: Final = 8
-"""Every nth item is the one that has waited longest, whatever its urgency, so that none starves."""
+"""Every nth work item is chosen by longest wait instead of by urgency, so that no item starves."""
 
 
 class PassWrites:
-    """Counts the writes of one reconcile. It waits briefly for them, and late ones requeue by themselves."""
+    """Tracks the unfinished writes of one reconcile.
+
+    The reconcile waits briefly for them. A write that ends after that wait requeues the NodeWright.
+    """
 
     def __init__(self) -> None:
         self._open = 0
@@ -29,7 +32,7 @@ class PassWrites:
 
     @property
     def settled(self) -> bool:
-        """All writes have ended."""
+        """Whether all writes have ended."""
         return self._open == 0
 
     def begun(self) -> None:
@@ -43,7 +46,7 @@ class PassWrites:
             self._settled.set()
 
     async def wait(self, seconds: float) -> None:
-        """Wait up to `seconds` for all writes to end, then detach."""
+        """Wait up to `seconds` for all writes to end, then set `detached`."""
         if self._open:
             self._settled = anyio.Event()
             with anyio.move_on_after(seconds):
@@ -54,8 +57,8 @@ class PassWrites:
 class WritePool:
     """Runs work items with a concurrency limit, by urgency and then in order of submission.
 
-    `reserve` more may run while nodes wait to be released, so that slow earlier writes do not delay them. `Work` must
-    raise nothing but cancellation.
+    The limit rises by `reserve` while writes that finish a node are queued, so that slow writes in flight do
+    not delay them. `Work` must raise nothing but cancellation.
     """
 
     def __init__(self, limit: int, *, reserve: int = 0) -> None:
@@ -79,7 +82,7 @@ class WritePool:
             lane.clear()
 
     def submit(self, work: Work, urgency: Urgency = Urgency.REPORTS) -> None:
-        """Run `work` as soon as a slot is free. Raises RuntimeError if the pool is not running."""
+        """Run `work` as soon as the concurrency limit allows. Raises RuntimeError if the pool is not running."""
         if self._group is None:
             raise RuntimeError("the write pool is not running: only the leader writes")
         self._waiting[urgency].append((next(self._numbers), tracing.get_current(), work))
