@@ -44,7 +44,7 @@ spec:
             type: object
             properties:
               default:
-                description: Budget and strategy for nodes that no compartment selects. If unset, they all start together.
+                description: Budget and strategy for nodes that no compartment selects. If unset, those nodes start together.
                 type: object
                 properties:
                   budget:
@@ -85,8 +85,8 @@ spec:
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                             type: integer
                             minimum: 1
                           safetyLimit:
@@ -112,8 +112,8 @@ spec:
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                             type: integer
                             minimum: 1
                           safetyLimit:
@@ -145,8 +145,8 @@ spec:
                             maximum: 100
                             default: 100
                           failureThreshold:
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                             type: integer
                             minimum: 1
                           safetyLimit:
@@ -172,7 +172,8 @@ spec:
                 required:
                 - budget
               compartments:
-                description: Groups of nodes. A node that matches several compartments belongs to the safest one.
+                description: 'Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before
+                  linear, exponential and no strategy, then the smaller budget.'
                 type: array
                 items:
                   type: object
@@ -216,8 +217,8 @@ spec:
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                               type: integer
                               minimum: 1
                             safetyLimit:
@@ -243,8 +244,8 @@ spec:
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                               type: integer
                               minimum: 1
                             safetyLimit:
@@ -276,8 +277,8 @@ spec:
                               maximum: 100
                               default: 100
                             failureThreshold:
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                               type: integer
                               minimum: 1
                             safetyLimit:

@@ -210,13 +210,13 @@ spec:
                 description: Number of nodes that the policy selects, excluding new nodes.
                 type: integer
               unavailableNodes:
-                description: Number of matched nodes that are claimed by a rollout, unschedulable or not Ready.
+                description: Number of matched nodes that a rollout is disrupting, or that are unschedulable or not Ready.
                 type: integer
               room:
                 description: How many more nodes may become unavailable. Absent if maxUnavailable is unset.
                 type: integer
               openDomains:
-                description: Domains in which a rollout has claimed a node.
+                description: Domains in which a rollout is disrupting a node.
                 type: array
                 items:
                   type: string

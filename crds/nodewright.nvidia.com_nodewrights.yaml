@@ -129,14 +129,15 @@ spec:
                     description: Overrides the policy's setting for this NodeWright. If unset, the policy's setting applies.
                     type: boolean
               pacing:
-                description: Rolling starts the next node as soon as one finishes. Compartments with a strategy use batches.
+                description: With Batches, the next nodes start when the whole batch has finished. With Rolling, the next
+                  node starts as soon as any node finishes. Compartments with a strategy always use batches.
                 type: string
                 enum:
                 - Batches
                 - Rolling
                 default: Batches
               prePullImages:
-                description: Pull package and agent images to a node before its batch starts and it is cordoned.
+                description: Pull package and agent images to a node before its batch starts, and so before the cordon.
                 type: boolean
                 default: false
               workloads:
@@ -148,7 +149,8 @@ spec:
                     type: boolean
                     default: false
                   busyNodes:
-                    description: Cordon cordons a node with protected pods and waits for them. Defer lets other nodes go first.
+                    description: What to do with a node that runs protected pods. With Cordon, the node is cordoned and waits
+                      for the pods to finish. With Defer, other nodes go first.
                     type: string
                     enum:
                     - Cordon
@@ -169,7 +171,8 @@ spec:
                 minimum: 1
                 default: 200
               sequencing:
-                description: Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).
+                description: 'When NodeWrights that run after this one may start on a node: once this one is complete on that
+                  node (node), or on all nodes (all).'
                 type: string
                 enum:
                 - node
@@ -315,7 +318,7 @@ spec:
                       minLength: 1
                       maxLength: 253
                     query:
-                      description: PromQL query. The hook allows the rollout if it returns no series. $node is the node's
+                      description: PromQL query. The rollout may continue if the query returns no series. $node is the node's
                         name.
                       type: string
                     timeout:

@@ -44,7 +44,7 @@ spec:
             properties:
               default:
                 type: object
-                description: Budget and strategy for nodes that no compartment selects. If unset, they all start together.
+                description: Budget and strategy for nodes that no compartment selects. If unset, those nodes start together.
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   budget:
@@ -76,8 +76,8 @@ spec:
                             description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                           safetyLimit:
                             type: integer
                             description: Once progress reaches this percentage, failures no longer stop the compartment or
@@ -95,8 +95,8 @@ spec:
                             description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                           safetyLimit:
                             type: integer
                             description: Once progress reaches this percentage, failures no longer stop the compartment or
@@ -118,8 +118,8 @@ spec:
                             description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                           failureThreshold:
                             type: integer
-                            description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                              stops.
+                            description: Number of consecutive failed batches that stops the compartment. If unset, there
+                              is no limit.
                           safetyLimit:
                             type: integer
                             description: Once progress reaches this percentage, failures no longer stop the compartment or
@@ -130,7 +130,8 @@ spec:
                               after a failure.
               compartments:
                 type: array
-                description: Groups of nodes. A node that matches several compartments belongs to the safest one.
+                description: 'Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before
+                  linear, exponential and no strategy, then the smaller budget.'
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -165,8 +166,8 @@ spec:
                               description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                             safetyLimit:
                               type: integer
                               description: Once progress reaches this percentage, failures no longer stop the compartment
@@ -184,8 +185,8 @@ spec:
                               description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                             safetyLimit:
                               type: integer
                               description: Once progress reaches this percentage, failures no longer stop the compartment
@@ -207,8 +208,8 @@ spec:
                               description: Percentage of a batch's nodes that must succeed for the batch to succeed.
                             failureThreshold:
                               type: integer
-                              description: Number of consecutive failed batches that stops the compartment. If unset, it never
-                                stops.
+                              description: Number of consecutive failed batches that stops the compartment. If unset, there
+                                is no limit.
                             safetyLimit:
                               type: integer
                               description: Once progress reaches this percentage, failures no longer stop the compartment

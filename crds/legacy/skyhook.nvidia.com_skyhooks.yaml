@@ -104,7 +104,8 @@ spec:
                 description: Order among NodeWrights. Lower values run first.
               sequencing:
                 type: string
-                description: Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).
+                description: 'When NodeWrights that run after this one may start on a node: once this one is complete on that
+                  node (node), or on all nodes (all).'
               serial:
                 type: boolean
                 description: Run one package at a time on each node.

@@ -20,13 +20,13 @@ from nodewright.api.maintenance_policy import Day, Freeze, MaintenancePolicySpec
 DAY: Final = 86400
 WEEK: Final = 7 * DAY
 HORIZON: Final = 366 * DAY
-"""How far ahead to search for the next open period (WIN-8)."""
+"""How far ahead to search for the next time at which work is allowed (WIN-8)."""
 _END_OF_TIME: Final = datetime(9990, 1, 1, tzinfo=UTC).timestamp()
 """A freeze that ends after this time counts as endless, because `datetime` stops at the year 9999."""
 
 
 class Span(NamedTuple):
-    """A period; `end` is infinite if it has none."""
+    """A period of time. `end` is infinite if the period never ends."""
 
     start: float
     end: float
@@ -48,7 +48,7 @@ class _Weekly(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Calendar:
-    """The windows and freezes of one policy. The default is always open."""
+    """The windows and freezes of one MaintenancePolicy. The default calendar allows work at all times."""
 
     zone: str = "UTC"
     windows: tuple[_Weekly, ...] = ()
@@ -63,7 +63,7 @@ class Calendar:
 
     @property
     def is_trivial(self) -> bool:
-        """Whether it has neither windows nor freezes."""
+        """Whether the calendar has neither windows nor freezes."""
         return not self.windows and not self.freezes
 
     def without_windows(self) -> "Calendar":
@@ -75,7 +75,7 @@ class Calendar:
         return self.window(now).start <= now and self.freeze(now) is None
 
     def admits(self, now: float) -> bool:
-        """Whether it is open, with at least `minRemaining` left of the window."""
+        """Whether a node may start now: no freeze is active, and at least `minRemaining` of a window is left."""
         return self.freeze(now) is None and self.next_window(now) == now
 
     def freeze(self, now: float) -> FreezeSpan | None:
@@ -88,7 +88,7 @@ class Calendar:
         return next(self._windows_from(now))
 
     def next_window(self, now: float) -> float:
-        """Return the first time from `now` on with `minRemaining` left of a window; infinite if there is none."""
+        """Return the earliest time from `now` on at which at least `minRemaining` of a window is left, or infinity."""
         usable = (each for each in self._windows_from(now) if each.end - max(each.start, now) >= self.min_remaining)
         return next((max(each.start, now) for each in usable), math.inf)
 
@@ -115,7 +115,10 @@ class Calendar:
 
 
 def next_common_window(calendars: Collection[Calendar], now: float) -> float | None:
-    """Return the first time from `now` on at which every calendar has a usable window, or None beyond `HORIZON`."""
+    """Return the earliest time from `now` on at which every calendar is in a window with `minRemaining` left.
+
+    Return None if there is no such time within `HORIZON`.
+    """
     moment = now
     while moment <= now + HORIZON:
         latest = max((each.next_window(moment) for each in calendars), default=moment)
@@ -137,7 +140,7 @@ def next_opening(calendars: Collection[Calendar], now: float) -> float | None:
 
 
 def closed_spans(calendars: Collection[Calendar], start: float, end: float) -> list[Span]:
-    """Return the periods between two times in which at least one of the calendars is closed."""
+    """Return the periods between `start` and `end` in which at least one of the calendars does not allow work."""
     closed = []
     for calendar in calendars:
         moment = start
@@ -188,7 +191,10 @@ def _weekly(windows: Iterable[Window]) -> tuple[_Weekly, ...]:
 
 @lru_cache(maxsize=256)
 def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
-    """Return the merged windows from before `week` until after `HORIZON`. A window that covers it all never ends."""
+    """Return the merged windows from shortly before `week` until after `HORIZON`.
+
+    If the last window is longer than `HORIZON`, it is treated as endless.
+    """
     first, days = datetime.fromtimestamp(week * WEEK, UTC).date() - timedelta(days=9), 400
     spans = []
     for window in windows:
@@ -204,7 +210,8 @@ def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
 def _instant(day: date, minute: int, zone: ZoneInfo) -> float:
     """Convert a local time to a Unix time.
 
-    If a clock change repeats the time, use its first occurrence. If it skips the time, use the end of the gap.
+    If a clock change makes the local time occur twice, use the first occurrence. If a clock change skips the local
+    time, use the first moment after the change.
     """
     local = datetime(day.year, day.month, day.day, minute // 60, minute % 60, tzinfo=zone)
     first, second = int(local.timestamp()), int(local.replace(fold=1).timestamp())

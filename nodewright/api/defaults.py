@@ -1,6 +1,7 @@
 """Computes the schema defaults of an object as a JSON patch, mainly for the mutating webhook (ADM-23).
 
-Only absent fields are added. The defaults come from the models through `schema`, as those of the CRDs do.
+Only absent fields are added. The `schema` module derives the defaults from the models, for this patch and for the CRDs
+alike.
 """
 
 from collections.abc import Iterator, Mapping

@@ -16,7 +16,7 @@ from nodewright.api.shape import Fault, Model, parse
 
 
 class StrategyKind(StrEnum):
-    """How the batch size changes (ROL-8). The safest kind comes first (ROL-6)."""
+    """How the batch size changes (ROL-8). The members are ordered from the slowest growth to the fastest (ROL-6)."""
 
     FIXED = "fixed"
     LINEAR = "linear"
@@ -48,7 +48,7 @@ class FixedStrategy(Model):
     failure_threshold: int | None = Field(
         default=None,
         json_schema_extra={"minimum": 1},
-        description="Number of consecutive failed batches that stops the compartment. If unset, it never stops.",
+        description="Number of consecutive failed batches that stops the compartment. If unset, there is no limit.",
     )
     safety_limit: int = Field(
         default=50,
@@ -90,7 +90,10 @@ class Strategy(Model):
 
     @property
     def kind(self) -> StrategyKind | None:
-        """The kind that is set, or None. If an invalid policy sets several, this is the safest."""
+        """The kind of strategy that is set, or None.
+
+        If an invalid policy sets several, the slowest-growing one wins.
+        """
         for kind, parameters in zip(StrategyKind, (self.fixed, self.linear, self.exponential), strict=True):
             if parameters is not None:
                 return kind
@@ -98,7 +101,7 @@ class Strategy(Model):
 
     @property
     def parameters(self) -> FixedStrategy | LinearStrategy | ExponentialStrategy | None:
-        """The parameters of `kind`."""
+        """The settings of the strategy that is set, or None."""
         return self.fixed or self.linear or self.exponential
 
 
@@ -131,10 +134,12 @@ class DeploymentPolicySpec(Model):
 
     default: PolicyDefault | None = Field(
         default=None,
-        description="Budget and strategy for nodes that no compartment selects. If unset, they all start together.",
+        description="Budget and strategy for nodes that no compartment selects. If unset, those nodes start together.",
     )
     compartments: tuple[Compartment, ...] = Field(
-        default=(), description="Groups of nodes. A node that matches several compartments belongs to the safest one."
+        default=(),
+        description="Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before "
+        "linear, exponential and no strategy, then the smaller budget.",
     )
     reset_batch_state_on_completion: bool = Field(
         default=True,

@@ -28,7 +28,10 @@ def dependency_faults(packages: Mapping[str, Package]) -> Iterator[Fault]:
 
 
 def find_cycles(packages: Mapping[str, Package]) -> list[tuple[str, ...]]:
-    """Return at least one cycle of each group of mutually dependent packages, each starting at its smallest name."""
+    """Return dependency cycles: at least one for each group of packages that depend on each other.
+
+    Each cycle starts with the package whose name sorts first.
+    """
     done: set[str] = set()
     cycles: dict[frozenset[str], tuple[str, ...]] = {}
     for start in packages:

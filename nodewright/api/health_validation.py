@@ -16,7 +16,7 @@ _NAMESPACE: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 
 
 def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
-    """Yield the errors, except those of a duration's syntax. `hooks` are the names of the `Health` hooks."""
+    """Yield the validation errors of `spec.health`, except malformed durations. `hooks` names the `Health` hooks."""
     names: set[str] = set()
     for index, check in enumerate(health.checks):
         path = child(_PATH, "checks", index)
@@ -37,19 +37,19 @@ def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
 
 
 def health_warnings(spec: NodeWrightSpec) -> Iterator[Fault]:
-    """Warn about `soak` and `approveAfter` if they have no effect because all nodes start together."""
+    """Warn if `soak` or `approveAfter` is set but has no effect, because all nodes start at the same time."""
     health, budget = spec.health, spec.interruption_budget
     if health is None or spec.deployment_policy or (budget is not None and budget.is_set):
         return
     unbatched = "all nodes start at the same time; set interruptionBudget or deploymentPolicy"
     if health.soak_seconds > 0:
-        yield Fault(child(_PATH, "soak"), health.soak, f"protects no other node: {unbatched}")
+        yield Fault(child(_PATH, "soak"), health.soak, f"cannot stop a bad change from spreading: {unbatched}")
     if health.approve_after:
         yield Fault(child(_PATH, "approveAfter"), list(health.approve_after), f"has no effect: {unbatched}")
 
 
 def _are_durations(*texts: str | None) -> bool:
-    """Whether each text is unset or a valid duration. An invalid one has its own error."""
+    """Whether each text is unset or a valid duration. An invalid duration is reported elsewhere."""
     try:
         return all(text is None or parse_duration(text) >= 0 for text in texts)
     except DurationError:

@@ -42,7 +42,7 @@ class Hook(Model):
     )
     query: str | None = Field(
         default=None,
-        description="PromQL query. The hook allows the rollout if it returns no series. $node is the node's name.",
+        description="PromQL query. The rollout may continue if the query returns no series. $node is the node's name.",
     )
     timeout: Duration | None = Field(default=None, description="Timeout of one call. Defaults to 10s.")
     interval: Duration | None = Field(default=None, description="Time between calls. Defaults to 30s.")
@@ -78,7 +78,7 @@ def hook_faults(hooks: Sequence[Hook]) -> Iterator[Fault]:
 
 
 def hook_warnings(hooks: Sequence[Hook], known: Collection[str]) -> Iterator[Fault]:
-    """Yield a warning for each endpoint that is not `known`."""
+    """Yield a warning for each hook whose endpoint is not among the `known` endpoint names."""
     for index, hook in enumerate(hooks):
         if hook.endpoint and hook.endpoint not in known and "://" not in hook.endpoint:
             message = "is not a configured endpoint; add it to hookEndpoints (HOOK_ENDPOINTS_FILE)"
@@ -88,7 +88,7 @@ def hook_warnings(hooks: Sequence[Hook], known: Collection[str]) -> Iterator[Fau
 def not_called(hooks: Sequence[Hook]) -> str:
     """Return the note in which `plan` and `simulate` list the hooks that they do not call."""
     listed = ", ".join(f"{hook.name} ({hook.when}, endpoint {hook.endpoint})" for hook in hooks)
-    return f"hooks are not called, and are assumed to allow: {listed}"
+    return f"hooks are not called, and are assumed to allow the rollout: {listed}"
 
 
 def _query_faults(hook: Hook, path: str) -> Iterator[Fault]:

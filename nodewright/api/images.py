@@ -17,7 +17,7 @@ _HOST: Final = (
     r"|localhost|\[[a-fA-F0-9:]+\](:[0-9]+)?)"
 )
 IMAGE_PATTERN: Final = rf"^({_HOST}/)?{_COMPONENT}(/{_COMPONENT})*$"
-"""The CRD schema's pattern for a registry and repository. Validation accepts the same, and also limits the length."""
+"""The CRD schema's pattern for a registry and repository. Validation uses it too, and also limits the length."""
 MAX_REPOSITORY: Final = 255
 _IMAGE: Final = re.compile(IMAGE_PATTERN.removesuffix("$") + r"\Z")
 _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")

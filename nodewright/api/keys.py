@@ -31,7 +31,7 @@ LEGACY_SKYHOOK_KIND: Final = "Skyhook"
 LEGACY_SKYHOOK_PLURAL: Final = "skyhooks"
 
 FINALIZER: Final = f"{PREFIX}nodewright"
-"""The finalizer of every NodeWright that may have changed a node (CON-1)."""
+"""The finalizer that the operator puts on every NodeWright that may have changed a node (CON-1)."""
 
 MAX_CR_NAME: Final = 50
 """The maximum length of a NodeWright's name, so that `drainBlocked_<cr>` fits in a key's 63 characters (CON-9)."""
@@ -53,11 +53,11 @@ OPERATOR_VERSION: Final = f"{PREFIX}version"
 
 # --- on a workload pod ------------------------------------------------------------------------------------------------
 NON_INTERRUPTIBLE: Final = f"{PREFIX}non-interruptible"
-"""Annotation set by users; only the exact value `true` counts (WRK-3)."""
+"""A pod annotation with which users protect a pod from drains. Only the exact value `true` counts (WRK-3)."""
 
 # --- on a Node (CON-7, CON-8) -----------------------------------------------------------------------------------------
 IGNORE_LABEL: Final = f"{PREFIX}ignore"
-"""Label set by users; only the exact value `true` counts (ROL-2)."""
+"""A Node label with which users exclude a node from rollouts. Only the exact value `true` counts (ROL-2)."""
 RUNTIME_REQUIRED_CORDON: Final = f"{PREFIX}runtimeRequiredCordon"
 NEW_NODE: Final = f"{PREFIX}newNode"
 """The node has had the runtime-required taint since it joined (SAF-3a)."""
@@ -94,7 +94,7 @@ PER_CR_PREFIXES: Final = (
 
 
 def own(annotations: Mapping[str, str]) -> dict[str, str]:
-    """Return only the annotations with NodeWright's prefix. Other annotations do not affect decisions (CON-11)."""
+    """Return the annotations that start with `nodewright.nvidia.com/`. No others affect decisions (CON-11)."""
     return {key: value for key, value in annotations.items() if key.startswith(PREFIX)}
 
 
@@ -114,7 +114,7 @@ def version_key(cr: str) -> str:
 
 
 def cordon_key(cr: str) -> str:
-    """Annotation `"true"` while the CR owns the node's cordon (INT-3)."""
+    """Annotation that is `"true"` while this NodeWright keeps the node cordoned (INT-3)."""
     return CORDON_PREFIX + cr
 
 
@@ -190,7 +190,7 @@ LABEL_GENERATION: Final = f"{PREFIX}generation"
 LABEL_INTERRUPT: Final = f"{PREFIX}interrupt"
 """`True` on interrupt Jobs and their pods."""
 NODE_META_LABEL: Final = f"{PREFIX}nodewright-node-meta"
-"""On node metadata ConfigMaps; the value is the CR's name."""
+"""On node metadata ConfigMaps; the value is the NodeWright's name."""
 
 ANNOTATION_RESOURCE_ID: Final = f"{PREFIX}resource-id"
 ANNOTATION_PACKAGE: Final = f"{PREFIX}package"
@@ -198,7 +198,7 @@ ANNOTATION_NAME: Final = f"{PREFIX}name"
 ANNOTATION_PACKAGE_NAME: Final = f"{PREFIX}Package.Name"
 ANNOTATION_PACKAGE_VERSION: Final = f"{PREFIX}Package.Version"
 CONFIG_TRACKED: Final = f"{PREFIX}config-tracked"
-"""On a package ConfigMap: every entry that ran with its data records the digest of that data (SAF-11)."""
+"""Marks a package ConfigMap for which every node state entry that used it records a digest of its data (SAF-11)."""
 RESTART_ALLOWANCE: Final = f"{PREFIX}restart-allowance"
 RESTART_LIMIT_EXCEEDED: Final = f"{PREFIX}restart-limit-exceeded"
 STATE_RECORDED: Final = f"{PREFIX}state-recorded"
@@ -218,7 +218,7 @@ MAX_LABEL_VALUE: Final = 63
 _MAX_SUBDOMAIN: Final = 253
 _DIGEST_LENGTH: Final = 12
 _CACHED_NAMES: Final = 512
-"""A reconcile requests the names for each planned node several times."""
+"""The size of the name caches. A reconcile asks for the same names several times for each node that it plans."""
 _NOT_IN_A_DNS_LABEL: Final = re.compile(r"[^a-z0-9-]")
 _LABEL_VALUE: Final = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?)?")
 _SUBDOMAIN: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*")
@@ -261,12 +261,15 @@ def is_dns_subdomain(name: str) -> bool:
 
 
 def job_name(*, cr: str, package: str, version: str, stage: str, node: str) -> str:
-    """Name of a package stage's Job. It is deterministic, so only one Job can claim the stage (CON-13)."""
+    """Name of a package stage's Job. The name is deterministic, so a stage cannot have two Jobs at a time (CON-13)."""
     return safe_name(MAX_LABEL_VALUE, cr, package, version, stage, node)
 
 
 def interrupt_job_name(*, cr: str, stage: str, interrupt_type: str, node: str) -> str:
-    """Name of a node's interrupt Job, which does not depend on the package. Spell the type as in the spec (CON-13)."""
+    """Name of a node's interrupt Job, which does not depend on the package (CON-13).
+
+    `interrupt_type` is spelled as in the NodeWright's spec, such as `reboot`.
+    """
     return safe_name(MAX_LABEL_VALUE, cr, stage, interrupt_type, node)
 
 

@@ -129,17 +129,18 @@ class MaintenancePolicySpec(Model):
 
 
 class MaintenancePolicyStatus(Model):
-    """What the operator reports about a policy (BUD-14). It never reads this back."""
+    """The status of a MaintenancePolicy (BUD-14). The operator only reports it and bases no decision on it."""
 
     observed_generation: int = Field(default=0, description="Generation of the spec that this status describes.")
     matched_nodes: int = Field(default=0, description="Number of nodes that the policy selects, excluding new nodes.")
     unavailable_nodes: int = Field(
-        default=0, description="Number of matched nodes that are claimed by a rollout, unschedulable or not Ready."
+        default=0,
+        description="Number of matched nodes that a rollout is disrupting, or that are unschedulable or not Ready.",
     )
     room: int | None = Field(
         default=None, description="How many more nodes may become unavailable. Absent if maxUnavailable is unset."
     )
-    open_domains: tuple[str, ...] = Field(default=(), description="Domains in which a rollout has claimed a node.")
+    open_domains: tuple[str, ...] = Field(default=(), description="Domains in which a rollout is disrupting a node.")
     open: bool = Field(default=False, description="Whether windows and freezes allow work now.")
     next_change: str | None = Field(
         default=None, description="When `open` changes next, in RFC 3339 format. Absent if no change is scheduled."

@@ -26,7 +26,7 @@ def check_maintenance_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault
 
 
 def all_faults(spec: MaintenancePolicySpec, shape: list[Fault]) -> list[Fault]:
-    """Return the type errors in `shape` and the spec's validation errors that do not follow from them."""
+    """Return the type errors given in `shape`, plus the spec's validation errors that those errors did not cause."""
     return merge_faults(shape, _faults(spec))
 
 

@@ -29,7 +29,7 @@ CONTAINER_SHA_PATTERN: Final = "^(sha256:[0-9a-f]{64})?$"
 
 
 class Sequencing(StrEnum):
-    """Whether later NodeWrights wait per node or for all nodes (ROL-17)."""
+    """Whether NodeWrights that run after this one wait for it on each node, or until it completes on all (ROL-17)."""
 
     NODE = "node"
     ALL = "all"
@@ -45,7 +45,7 @@ class InterruptType(StrEnum):
 
 
 class InterruptionBudget(Model):
-    """How many selected nodes may be in progress concurrently (ROL-5). With neither field set, it counts as absent."""
+    """How many selected nodes may be in progress at a time (ROL-5). If neither field is set, there is no limit."""
 
     # A CEL rule gives a clear message. OpenAPI's `not` reports only "must not validate the schema (not)".
     model_config = ConfigDict(
@@ -144,7 +144,7 @@ class Resources(Model):
 
     @property
     def is_set(self) -> bool:
-        """Whether all four fields are set. They apply only then (CON-23)."""
+        """Whether all four fields are set. Otherwise the resources are not applied (CON-23)."""
         return None not in (self.cpu_request, self.cpu_limit, self.memory_request, self.memory_limit)
 
 
@@ -240,10 +240,12 @@ class NodeWrightSpec(Model):
     )
     pacing: Pacing = Field(
         default=Pacing.BATCHES,
-        description="Rolling starts the next node as soon as one finishes. Compartments with a strategy use batches.",
+        description="With Batches, the next nodes start when the whole batch has finished. With Rolling, the next node "
+        "starts as soon as any node finishes. Compartments with a strategy always use batches.",
     )
     pre_pull_images: bool = Field(
-        default=False, description="Pull package and agent images to a node before its batch starts and it is cordoned."
+        default=False,
+        description="Pull package and agent images to a node before its batch starts, and so before the cordon.",
     )
     workloads: Workloads = Field(
         default_factory=Workloads, description="How the rollout handles protected pods and autoscalers."
@@ -253,7 +255,8 @@ class NodeWrightSpec(Model):
     )
     sequencing: Sequencing = Field(
         default=Sequencing.NODE,
-        description="Whether later NodeWrights wait for this one on each node (node) or on all nodes (all).",
+        description="When NodeWrights that run after this one may start on a node: once this one is complete on that "
+        "node (node), or on all nodes (all).",
     )
     health: Health | None = Field(
         default=None, description="Checks that each node must pass, and when the rollout halts or needs an approval."
@@ -319,7 +322,7 @@ class Metadata(Model):
 
 
 class NodeWright(Model):
-    """A NodeWright without its status, which `status` models."""
+    """A NodeWright without its status. The status has its own model, in the `status` module."""
 
     api_version: str = ""
     kind: str = ""

@@ -8,7 +8,7 @@ from decimal import Context, Decimal
 from typing import Final
 
 Quantity = str | int | float
-"""A quantity as the user wrote it; never rewritten (ADM-23)."""
+"""A quantity as the user wrote it. The operator never changes its notation (ADM-23)."""
 
 QUANTITY_PATTERN: Final = (
     r"^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+|[KMGTPE]i|[numkMGTPE])?$"  # as `_FORM`, for the CRD schema

@@ -27,8 +27,8 @@ DURATION: Final[Schema] = {**QUANTITY, "pattern": DURATION_PATTERN}
 def object_schema(model: type[Model], *, defaults: bool) -> Schema:
     """Return the schema of a model, merged with its `json_schema_extra`.
 
-    `defaults` makes the API server fill in absent fields. Do not use it for a status: the operator would see the added
-    fields as changes.
+    With `defaults`, the schema makes the API server fill in absent fields. Do not set `defaults` for a status: the
+    operator would see the added fields as changes.
     """
     required: list[str] = []
     properties: Schema = {}

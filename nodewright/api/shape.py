@@ -27,7 +27,10 @@ class Fault:
     message: str
     """The problem and how to fix it, for the user."""
     reads: tuple[str, ...] = field(default=(), compare=False, repr=False, kw_only=True)
-    """The paths at which a missing value can cause this error. See `merge_faults`."""
+    """The paths of the fields that, if missing, can cause this error.
+
+    `merge_faults` uses them to drop follow-on errors.
+    """
 
     def __str__(self) -> str:
         shown = "" if self.value is None else f"{_short(self.value)} "
@@ -79,7 +82,7 @@ def parse(model: type[M], raw: object, *, path: str) -> M | list[Fault]:
 def parse_leniently(model: type[M], raw: object, *, path: str) -> tuple[M, list[Fault]]:
     """Parse raw or decoded JSON. Return the model without its malformed parts, and all type errors. Never raises.
 
-    The model must have no required field of its own.
+    `model` must have no required top-level field.
     """
     remaining, text, unreadable = _read(raw)
     if unreadable:
@@ -98,10 +101,11 @@ def parse_leniently(model: type[M], raw: object, *, path: str) -> tuple[M, list[
 
 
 def merge_faults(shape: Sequence[Fault], rules: Iterable[Fault]) -> list[Fault]:
-    """Return the type errors of `parse_leniently`, and the rule errors that do not merely follow from them.
+    """Combine the type errors (`shape`) with the validation errors (`rules`), leaving out follow-on errors.
 
-    The rules see the model without its malformed values. A rule error is omitted if it is about such a value, or if
-    one of its `reads` is or contains one. List indexes are corrected for the removed items.
+    Validation runs on a model from which `parse_leniently` has removed the malformed values. A validation error is left
+    out if it is about a removed value, or if a path in its `reads` is or contains a removed value. List indexes are
+    corrected to match the original document.
     """
     if not shape:
         return list(rules)
@@ -138,7 +142,7 @@ def bounds_faults(model: Model, path: str) -> Iterator[Fault]:
 
 
 def needs_quotes(value: object, written: str) -> str:
-    """The message for a string that YAML read as a boolean or a number, such as the version 1.2."""
+    """Return the advice to quote a string that YAML read as a boolean or a number, such as `yes` or `007`."""
     return f'is read as a {"boolean" if isinstance(value, bool) else "number"}; quote it: "{written}"'
 
 
@@ -185,7 +189,7 @@ def _original_path(path: str, removed: Mapping[str, Sequence[int]]) -> str:
 
 
 def _decoded(raw: object) -> tuple[Any, str]:
-    """Return the decoded document and "", or None and the error message."""
+    """Return `(document, "")`. If the input cannot be decoded, return `(None, error message)`."""
     try:
         text: Any = raw if isinstance(raw, bytes | str | msgspec.Raw) else msgspec.json.encode(raw)
         document = msgspec.json.decode(text)
@@ -197,7 +201,7 @@ def _decoded(raw: object) -> tuple[Any, str]:
 
 
 def _read(raw: object) -> tuple[Any, bytes, str]:
-    """Return the document without nulls, its JSON encoding and "", or None, b"" and the error message."""
+    """Return `(document without nulls, its JSON, "")`. If it is unreadable, return `(None, b"", error message)`."""
     document, unreadable = _decoded(raw)
     if unreadable:
         return None, b"", unreadable
@@ -223,7 +227,7 @@ def _is_deep(document: object) -> bool:
 
 
 def _without_nulls(document: object) -> Any:
-    """Remove nulls, except in `matchLabels`: without the label, the selector would select more, often everything."""
+    """Remove nulls, except in `matchLabels`, where dropping a label would make the selector match more objects."""
     if isinstance(document, dict):
         return {
             name: value if name == "matchLabels" else _without_nulls(value)
@@ -268,7 +272,7 @@ def _faults(details: Iterable[ErrorDetails], document: object, path: str) -> Ite
 
 
 def _expected(detail: ErrorDetails) -> str:
-    """Return the message for a value of the wrong type, in the terms of YAML where pydantic uses those of Python."""
+    """Return the message for a value of the wrong type. It uses YAML's names for types instead of Python's."""
     if detail["type"] in _TYPE_NAMES:
         return f"must be {_TYPE_NAMES[detail['type']]}"
     text = detail["msg"][:1].lower() + detail["msg"][1:]
@@ -278,8 +282,8 @@ def _expected(detail: ErrorDetails) -> str:
 def _steps(detail: ErrorDetails, document: object) -> tuple[str | int, ...]:
     """Return the path of an error in the document.
 
-    For a union, pydantic appends the name of the alternative that it tried. Drop that step, unless a package or key
-    really has that name.
+    For a union type, pydantic appends the name of the type that it tried, such as `str`. Drop that last step, unless a
+    package or key really has that name.
     """
     steps = detail["loc"]
     if not steps or steps[-1] not in _ALTERNATIVES or _at(document, steps) == detail["input"]:

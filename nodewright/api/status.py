@@ -1,7 +1,7 @@
 """The status of a NodeWright (CON-5), and the enums of node state (CON-10).
 
-The status is output, so malformed parts are dropped instead of causing an error (LIF-1). The engine writes all of it
-and reads back the batch state and the conditions.
+The status is the operator's output, so malformed parts are dropped instead of causing an error (LIF-1). The engine
+writes the whole status, and reads back the batch state and the conditions.
 """
 
 from collections.abc import Mapping

@@ -25,7 +25,7 @@ CONDITION_TAINTS: Final = frozenset(
 
 
 class Toleration(Model):
-    """The taints that a pod tolerates. An empty key with `Exists` matches every key, an empty effect every effect."""
+    """A pod's toleration. An empty key with `Exists` matches every key. An empty effect matches every effect."""
 
     key: str = Field(default="", description="Taint key. An empty key with operator Exists matches every key.")
     operator: str = Field(

@@ -69,7 +69,10 @@ def validate_policy(spec: DeploymentPolicySpec) -> list[Fault]:
 
 
 def name_faults(name: str) -> list[Fault]:
-    """Return an error if a NodeWright's name is too long for the keys on nodes. Checked only on create (ADM-19)."""
+    """Return an error if a NodeWright's name is too long to fit in Node annotation keys.
+
+    The name is checked only when the NodeWright is created (ADM-19).
+    """
     if len(name) <= MAX_CR_NAME:
         return []
     return [
@@ -105,7 +108,7 @@ def _nodewright_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
 
 
 def _pacing_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
-    """`Rolling` has no batches to approve or to call a hook for (WRK-1)."""
+    """Reject `approveAfter` and `BeforeBatch` hooks with `pacing: Rolling`, which has no batches (WRK-1)."""
     if spec.pacing is not Pacing.ROLLING:
         return
     if spec.health is not None and spec.health.approve_after:

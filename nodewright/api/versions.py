@@ -14,7 +14,7 @@ VERSION_PATTERN: Final = (
 
 
 LONGEST_VERSION: Final = 128
-"""The maximum length of a version. Node state with a longer one was not written by the operator (LIF-4b)."""
+"""The maximum length of a version. The operator never writes a longer version to node state (LIF-4b)."""
 _LONGEST_PARSED: Final = 1024  # parsing longer numbers takes quadratic time
 
 
@@ -32,10 +32,10 @@ def is_version(text: str) -> bool:
 
 
 def compare_versions(*, have: str, want: str) -> VersionChange:
-    """Classify the change from `have` to `want`. Equal precedence with different text is an increase (CHG-6).
+    """Classify the change from version `have` to version `want` (CHG-6).
 
-    Text that is not semver, as in a hand-edited entry, counts as older than any version, so a valid spec repairs it
-    with an upgrade.
+    Versions that differ only in build metadata count as an increase. Text that is not semver, as in a hand-edited
+    entry, counts as older than any version. A valid spec therefore repairs such an entry with an upgrade.
     """
     if have == want:
         return VersionChange.SAME

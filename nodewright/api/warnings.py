@@ -1,7 +1,7 @@
 """Admission warnings for specs that are valid but probably unintended (ADM-20, ADM-21a).
 
-The webhook and `lint` report the same messages. The operator adds the warnings that need the cluster, such as which
-nodes have a package.
+The webhook and `lint` report the same messages. The operator adds the warnings that need data from the cluster, such as
+which nodes have a package installed.
 """
 
 import math
@@ -204,7 +204,7 @@ def _strategy_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
 
 
 def _batch_size_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
-    """The strategy alone sets the batch size; the budget does not cap it (ROL-7, SAF-4)."""
+    """Warn if batches can exceed the budget, because the strategy alone sets the batch size (ROL-7, SAF-4)."""
     strategy, count, percent = policy.strategy, policy.budget.count, policy.budget.percent
     if strategy is None or strategy.kind is None or strategy.parameters is None:
         return
@@ -215,11 +215,11 @@ def _batch_size_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
     else:
         return
     where, size = child(path, "strategy", strategy.kind.value), strategy.parameters.initial_batch
-    uncapped = "a budget does not cap a strategy"
+    uncapped = "the strategy alone sets the batch size"
     if strategy.kind is not StrategyKind.FIXED:
-        message = f"can make batches larger than {budget}: {uncapped}; to stay within it, use fixed or no strategy"
+        message = f"can make batches larger than {budget}: {uncapped}; use fixed or no strategy to keep to the budget"
         yield Fault(where, None, message)
     elif size > (count or 1):
         small = f" with fewer than {math.ceil(size * 100 / percent)} nodes" if percent and not count else ""
-        message = f"makes batches larger than {budget}{small}: {uncapped}; lower it, or raise the budget"
+        message = f"makes batches larger than {budget}{small}: {uncapped}; lower initialBatch, or raise the budget"
         yield Fault(child(where, "initialBatch"), size, message)

@@ -26,7 +26,7 @@ class BusyNodes(StrEnum):
 
 
 class Workloads(Model):
-    """How the rollout treats nodes that run protected pods, and autoscalers (WRK-3 to WRK-9)."""
+    """How the rollout handles autoscalers, and nodes that run protected pods (WRK-3 to WRK-9)."""
 
     honor_pod_annotation: bool = Field(
         default=False,
@@ -34,7 +34,8 @@ class Workloads(Model):
     )
     busy_nodes: BusyNodes = Field(
         default=BusyNodes.CORDON,
-        description="Cordon cordons a node with protected pods and waits for them. Defer lets other nodes go first.",
+        description="What to do with a node that runs protected pods. With Cordon, the node is cordoned and waits for "
+        "the pods to finish. With Defer, other nodes go first.",
     )
     cordon_after: Duration = Field(
         default=_CORDON_AFTER,
@@ -47,7 +48,7 @@ class Workloads(Model):
 
     @property
     def cordon_after_seconds(self) -> float:
-        """`cordonAfter` in seconds; the default if it is invalid, which validation reports."""
+        """`cordonAfter` in seconds. If the value is invalid, validation reports it and this returns the default."""
         try:
             return duration_seconds(self.cordon_after)
         except DurationError:

@@ -37,7 +37,7 @@ def test_simulate_lists_the_hooks_and_only_a_fail_rule_denies(world, tmp_path):
     }
     (tmp_path / "x.yaml").write_text(json.dumps({**HEAD, "spec": spec}))
     done = world.run(f"simulate {tmp_path / 'x.yaml'} --nodes 2 --fail node=node-0002:unhealthy -o json").json
-    assert "assumed to allow: ticket (BeforeNode, endpoint desk), burn-in (Health" in done["notes"][0]
+    assert "allow the rollout: ticket (BeforeNode, endpoint desk), burn-in (Health" in done["notes"][0]
     (failed,) = done["nodewrights"][0]["unfinished"]
     assert failed["reason"] == "HealthCheckFailed"
     assert "hook burn-in denied the node" in json.dumps(failed)
