@@ -72,6 +72,9 @@ _DEEPEST: Final = 100
 UNREADABLE: Final = (msgspec.MsgspecError, ValueError, TypeError, OverflowError, RecursionError)
 """The exceptions that decoding or encoding untrusted JSON can raise."""
 
+NOT_SEMVER: Final = "is not semver; write three numbers, like 1.2.3"
+"""The message for a package version that YAML read as a number or a boolean, such as 1.2."""
+
 
 def parse(model: type[M], raw: object, *, path: str) -> M | list[Fault]:
     """Parse raw or decoded JSON into the model, or return all type errors. Never raises."""
@@ -252,6 +255,9 @@ _TYPE_NAMES: Final = {
 }
 _QUOTED: Final = {"int_type": "'-?[0-9]+'", "bool_type": "'(true|false)'"}
 """For each error type, a pattern for the strings that would be valid without their quotes."""
+_VERSION_PATH: Final = re.compile(r"spec\.packages\[[^\]]*\]\.(version|dependsOn\[.*\])")
+"""The fields that contain a package version. No number or boolean becomes a valid version by being quoted."""
+_PERCENTAGE: Final = re.compile(r"(100|[1-9][0-9]?) ?%")
 
 
 def _faults(details: Iterable[ErrorDetails], document: object, path: str) -> Iterable[Fault]:
@@ -265,7 +271,10 @@ def _faults(details: Iterable[ErrorDetails], document: object, path: str) -> Ite
         if detail["type"] == "string_type" and detail["input"] is None:
             message = 'has no value; write "" for an empty value'
         elif detail["type"] == "string_type" and isinstance(detail["input"], bool | int | float):
-            message = needs_quotes(detail["input"], _short(detail["input"]))
+            is_version = _VERSION_PATH.fullmatch(where) is not None
+            message = NOT_SEMVER if is_version else needs_quotes(detail["input"], _short(detail["input"]))
+        elif where.endswith(".count") and (percent := _PERCENTAGE.fullmatch(str(detail["input"]))):
+            message = f"must be an integer; for a percentage, replace count with percent: {percent[1]}"
         elif detail["type"] in _QUOTED and re.fullmatch(_QUOTED[detail["type"]], _short(detail["input"])):
             message = "is read as a string; remove the quotes"
         yield Fault(where, None if missing else detail["input"], message)

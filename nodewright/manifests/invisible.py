@@ -16,6 +16,9 @@ Anywhere else, such a character is ordinary text and does not break the YAML.
 """
 _LINES_BACK: Final = 3
 """How many lines before a parser error are searched, because the parser often fails after the invisible character."""
+_MISALIGNED: Final = re.compile(r"expected <block end>, but found '(<block (mapping|sequence) start>|-|\?)'")
+"""Matches the parser's errors for a key or list item that is not aligned with its siblings."""
+_MISPLACED_COLON: Final = "mapping values are not allowed here"
 
 
 def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
@@ -36,6 +39,10 @@ def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
         found = _IN_SYNTAX.search(lines[index])
         if found is not None:
             return index + 1, f"column {found.end()} has {_advice(found[0][-1])} ({problem})"
+    # If a line is indented too far, the parser stops at its first colon. A later colon is part of an unquoted value.
+    is_too_deep = problem == _MISPLACED_COLON and line.find(":") == mark.column
+    if is_too_deep or _MISALIGNED.fullmatch(problem):
+        return mark.line + 1, f"check the indentation of this line and the lines above it ({problem})"
     return mark.line + 1, problem
 
 

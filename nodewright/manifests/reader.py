@@ -19,7 +19,7 @@ from nodewright.api.hooks import not_called
 from nodewright.api.maintenance_validation import check_maintenance_policy
 from nodewright.api.nodewright import Metadata, NodeWrightSpec, parse_nodewright_spec
 from nodewright.api.selectors import KEY_SYNTAX, is_qualified_name, label_faults
-from nodewright.api.shape import Fault, needs_quotes, parse_leniently
+from nodewright.api.shape import NOT_SEMVER, Fault, needs_quotes, parse_leniently
 from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.manifests import kubectl_yaml
 from nodewright.manifests.invisible import describe_yaml_error, invisible_hint
@@ -244,6 +244,8 @@ def faults_of(document: Document) -> list[Fault] | None:
 def _as_written(document: Document, fault: Fault) -> Fault:
     """Add details from the file to an error: the original text of an unquoted value, and any invisible character."""
     written = document.written_at(fault.path)
+    if written is not None and fault.message == NOT_SEMVER:
+        return Fault(fault.path, None, f"{written} {NOT_SEMVER}")
     if written is not None and fault.message.startswith(needs_quotes(fault.value, "").removesuffix('""')):
         return Fault(fault.path, None, f"{written} {needs_quotes(fault.value, written)}")
     return Fault(fault.path, fault.value, fault.message + invisible_hint(fault.path, fault.value))

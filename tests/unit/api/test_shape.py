@@ -294,13 +294,13 @@ def test_a_misshapen_part_of_a_status_is_left_out_and_the_rest_is_read() -> None
 
 
 @pytest.mark.parametrize("value", ["1.2", "2", "true"])
-def test_a_number_where_text_is_wanted_says_to_quote_it(value: str) -> None:
-    """YAML reads `version: 1.2` as a number: that is the way out, said once, and not also by who depends on it."""
+def test_a_version_that_is_read_as_a_number_gets_a_valid_example(value: str) -> None:
+    """Quoting `version: 1.2` would not make it valid. The error is reported once, and not again for dependents."""
     needs = '{"version": "1.0.0", "image": "x/b", "dependsOn": {"a": "1.2.0"}}'
     text = f'{{"packages": {{"a": {{"version": {value}, "image": "x/a"}}, "b": {needs}}}}}'
     spec, faults = parse_leniently(NodeWrightSpec, text.encode(), path="spec")
     assert [fault.path for fault in faults] == ["spec.packages[a].version"]
-    assert str(faults[0]).endswith(f'; quote it: "{json.dumps(faults[0].value)}"')
+    assert str(faults[0]).endswith(f": {value} is not semver; write three numbers, like 1.2.3")
     assert list(dependency_faults(spec.packages)) == []
 
 

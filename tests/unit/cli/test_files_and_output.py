@@ -82,7 +82,9 @@ def test_a_field_left_empty_is_rejected_by_name_or_reaches_the_operator(world, f
         ("name: demo", "name:", ":4: NodeWright (no name): metadata.name: is required"),
         ("kind: NodeWright", "kind:", "kind: is required"),
         ("name: demo", "name: 007", 'metadata.name: 007 is read as a number; quote it: "007"'),
-        ("1.2.3", "1.10", 'version: 1.10 is read as a number; quote it: "1.10"'),
+        ("1.2.3", "1.10", "version: 1.10 is not semver; write three numbers, like 1.2.3"),
+        ("1.2.3", "1.2.3\n      dependsOn: {base: 1.10}", "dependsOn[base]: 1.10 is not semver; write three numbers"),
+        ("1.2.3", "1.2.3\n      configMap: {version: 1.10}", '1.10 is read as a number; quote it: "1.10"'),
         ("spec:", "spec:\n  nodeSelectors: {matchLabels: {a: yes}}", 'yes is read as a boolean; quote it: "yes"'),
         ("spec:", "spec:\n  priority: '5'", "spec.priority: '5' is read as a string; remove the quotes"),
         ("spec:", 'spec:\n  serial: "true"', "spec.serial: 'true' is read as a string; remove the quotes"),
@@ -104,6 +106,35 @@ def test_an_invisible_character_beside_any_key_is_named(file, character, name, l
     key, _, value = lines[line].partition(":")
     lines[line] = key + place.format(character) + (value.lstrip() if place == ":{}" else value)
     assert f"({name})" in faults(file, "\n".join(lines))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "line"),
+    [("      image", "     image", 9), ("      image", "       image", 9), ("      image", "      - image", 9)],
+)
+def test_a_misaligned_line_suggests_checking_the_indentation(file, old, new, line):
+    assert f":{line}: is not YAML: check the indentation of this line" in faults(file, GOOD.replace(old, new))
+
+
+@pytest.mark.parametrize("value", ["a: b", '"a" b'])
+def test_a_wrongly_quoted_value_is_not_blamed_on_the_indentation(file, value):
+    said = faults(file, GOOD.replace("1.2.3", value))
+    assert "is not YAML" in said
+    assert "check the indentation" not in said
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec"),
+    [
+        ("NodeWright", "{interruptionBudget: {count: 10%}}"),
+        ("DeploymentPolicy", "{default: {budget: {count: 10%}}}"),
+        ("MaintenancePolicy", "{maxUnavailable: {count: 10%}}"),
+    ],
+)
+def test_a_percentage_in_count_points_to_percent(file, kind, spec):
+    text = f"apiVersion: nodewright.nvidia.com/v1alpha1\nkind: {kind}\nmetadata: {{name: demo}}\nspec: {spec}\n"
+    (line,) = faults(file, text).splitlines()
+    assert line.endswith(".count: '10%' must be an integer; for a percentage, replace count with percent: 10")
 
 
 def test_an_invisible_character_in_a_comment_is_not_blamed(file):
