@@ -1,6 +1,6 @@
 """Parses the command line, including its legacy forms (AGT-1).
 
-The forms differ only in their number of arguments, so a path can have any value.
+The legacy forms omit ROOT_MOUNT. They are recognized by the number of arguments alone, never by what a path looks like.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from nodewright.agent.errors import UsageError
 from nodewright.agent.words import counted
 
 STAGES: Final = ("apply", "config", "upgrade", "uninstall", "post-interrupt")
-"""The modes that run steps; each has a check mode too."""
+"""The modes that run a package's steps. Each has a matching check mode, such as `apply-check`."""
 
 CHECK: Final = "-check"
 
 MODES: Final = (*STAGES, *(stage + CHECK for stage in STAGES))
-"""Every mode that `config.json` has steps for."""
+"""Every mode for which `config.json` can list steps."""
 
 INTERRUPT: Final = "interrupt"
 LEGACY_ROOT_MOUNT: Final = "/root"
@@ -41,7 +41,7 @@ DATA: base64 of {{"type": "{"|".join(INTERRUPT_TYPES)}", "services": [NAME, ...]
 
 @dataclass(frozen=True)
 class Interrupt:
-    """The decoded DATA argument (CON-19)."""
+    """The interrupt to perform, decoded from the DATA argument (CON-19)."""
 
     type: str
     services: tuple[str, ...] = ()
@@ -56,7 +56,7 @@ class Invocation:
     copy_dir: str
     interrupt: Interrupt | None = None
     legacy: bool = False
-    """ROOT_MOUNT was omitted, so the package's files are not in the copy directory yet."""
+    """Whether ROOT_MOUNT was omitted. If so, the agent itself must copy the package's files to COPY_DIR."""
 
     @property
     def is_check(self) -> bool:

@@ -24,12 +24,12 @@ SCHEMA_FILE: Final = Path(__file__).with_name("config.schema.json")
 
 @dataclass(frozen=True)
 class Step:
-    """One program that a mode runs."""
+    """One program of a package, as listed under a mode such as `apply` in `config.json`."""
 
     name: str
     path: str
     arguments: tuple[str, ...] = ()
-    """As written: `env:NAME` is not replaced here."""
+    """The arguments as written in `config.json`. An `env:NAME` argument is expanded only when the step runs."""
 
     returncodes: tuple[int, ...] = (0,)
     on_host: bool = True
@@ -82,7 +82,7 @@ def read(directory: Path) -> PackageConfig:
 
 
 def not_utf8(error: UnicodeDecodeError) -> str:
-    """The message for a file in another encoding."""
+    """Return the error message for a file that is not valid UTF-8."""
     line = error.object[: error.start].count(b"\n") + 1
     return f"line {line} is not UTF-8; save the file as UTF-8"
 

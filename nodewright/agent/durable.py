@@ -27,7 +27,7 @@ def write(path: Path, text: str) -> None:
 
 @contextlib.contextmanager
 def replacing(path: Path) -> Iterator[Path]:
-    """Yield a temporary path, then sync it and rename it to `path`.
+    """Yield a temporary path for the caller to write. Afterwards, sync that file and rename it to `path`.
 
     On failure the temporary file is removed, and the error names `path`.
     """
@@ -48,8 +48,8 @@ def replacing(path: Path) -> Iterator[Path]:
 def temporary_name(path: Path) -> Path:
     """Return a temporary name next to the file.
 
-    It is deterministic, so that leftovers do not accumulate, and short, because the file's own name may have the
-    maximum length.
+    The same file always gets the same temporary name, so crashes do not pile up leftover files. The name is short,
+    because the file's own name may already have the maximum length.
     """
     return path.parent / f".{hashlib.sha256(path.name.encode()).hexdigest()[:16]}.tmp"
 

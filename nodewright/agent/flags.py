@@ -1,9 +1,9 @@
 """Flag files on the host, which record the steps that succeeded so that a retry can skip them (AGT-4).
 
-A flag is the file `flags/<package>/<version>/<step path>_<base64 of "<arguments>_<returncodes>">`. Its content lists
-the modes in which the step succeeded. The same program with the same arguments is a different step in another mode, or
-in another package of the same image (`apply of tuning-2`). A flag from another agent lists no modes and counts for all
-of them.
+A flag is the file `flags/<package>/<version>/<step path>_<base64 of "<arguments>_<returncodes>">`. Several modes, or
+several packages of one image, can run the same program with the same arguments, and so share a flag. The flag therefore
+lists where the step succeeded, such as `apply` or `apply of tuning-2`. A flag written by another agent implementation
+has no such list, and counts for every mode.
 """
 
 from __future__ import annotations
@@ -22,23 +22,26 @@ from nodewright.agent.host import Host
 ALL_CHECKED: Final = "_ALL_CHECKED"
 START: Final = "START"
 _UNINSTALLING: Final = "uninstalling"
-"""This marker sorts after the version directories, so an interrupted removal leaves it for the next attempt."""
+"""The file that marks an unfinished uninstall.
+
+Its name sorts after the version directories, so it is removed last and survives an interrupted cleanup.
+"""
 
 _MODE_LINE: Final = "mode: "
 _LONGEST_NAME: Final = 255
 
 
 class Flags:
-    """The flags of one package."""
+    """The flag files of one package, which record the steps that have succeeded on the host."""
 
     def __init__(self, host: Host, root_dir: str, package: str, version: str, *, of_others: bool = True) -> None:
         self._package = host.path(f"{root_dir}/flags/{package}")
         self._version = self._package / version
         self._of_others = of_others
-        """Whether flags from other agents count. They do not record in which boot they were written."""
+        """Whether to trust flags written by other agent implementations, which do not record the boot ID."""
 
     def started(self) -> None:
-        """Create `flags/START`, which shows checks on the host that an agent has run."""
+        """Create `flags/START`. Check steps can look for this file to see that an agent has run on the host."""
         path = self._package.parent / START
         if not path.exists():
             durable.make_directory(path.parent)
@@ -46,7 +49,7 @@ class Flags:
             durable.sync_directory(path.parent)
 
     def is_done(self, step: Step, mode: str) -> bool:
-        """Whether the step succeeded in this mode before, for this version."""
+        """Whether the step has already succeeded in this mode, for this version of the package."""
         for path in self._candidates(step):
             modes = _modes(path)
             if modes is not None and (mode in modes or (not modes and self._of_others)):
@@ -75,22 +78,26 @@ class Flags:
                 durable.remove(path)
 
     def all_checked(self, check_mode: str) -> None:
-        """Record that a check mode passed."""
+        """Record that all steps of a check mode, such as `apply-check`, succeeded."""
         for path in self._checked(check_mode):
             durable.write(path, "")
 
     def not_checked(self, check_mode: str) -> None:
-        """Clear the record of `all_checked`, before the checks run again."""
+        """Remove the files that `all_checked` wrote. Call this before the checks run again."""
         for path in self._checked(check_mode):
             durable.remove(path)
 
     def begin_uninstall(self) -> None:
-        """Record that an uninstall has begun. It may be cancelled after undoing only some steps (CHG-9)."""
+        """Record that an uninstall has begun.
+
+        If the uninstall is cancelled halfway, the flags no longer describe the host, so `begin_version` then removes
+        them all (CHG-9).
+        """
         if self._package.is_dir():
             durable.write(self._package / _UNINSTALLING, "")
 
     def begin_version(self) -> None:
-        """Remove the flags of other versions, so that a return to one of them runs its steps again.
+        """Remove the flags of the package's other versions, so that a rollback runs their steps again.
 
         After an unfinished uninstall, remove all flags.
         """
@@ -109,7 +116,7 @@ class Flags:
         return next(self._candidates(step))
 
     def _candidates(self, step: Step) -> Iterator[Path]:
-        """Yield this agent's path for the flag, then the path that other agents may use."""
+        """Yield the possible paths of the step's flag: first ours, then that of other agent implementations."""
         arguments, returncodes = list(step.arguments), list(step.returncodes)
         yield self._named(step, f"{arguments}_{returncodes}")
         yield self._named(step, f"{json.dumps(arguments)}_{json.dumps(returncodes)}")
@@ -128,7 +135,7 @@ class Flags:
 
 
 def _modes(path: Path) -> set[str] | None:
-    """Return the modes that a flag lists, an empty set if it lists none, or None if it does not exist."""
+    """Return the modes that a flag file lists, possibly an empty set. Return None if the file does not exist."""
     try:
         text = path.read_text("utf-8", "replace")
     except (FileNotFoundError, NotADirectoryError, IsADirectoryError):

@@ -1,7 +1,7 @@
 """The versions of a package that a host has had: `history/<package>.json`, newest first (AGT-7).
 
-The file is named after the name in `config.json`, so packages of one image share it. If the NodeWright gives a package
-another name, its entries record that name, which keeps the packages' versions apart.
+The file name comes from `package_name` in `config.json`, so all packages that use one image share the file. If a
+package has a different name in the NodeWright, its history entries include that name, to tell the packages apart.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from nodewright.agent.output import Output
 
 UNINSTALLED: Final = "uninstalled"
 _PACKAGE: Final = "package"
-"""The entry's key for the package name. It is omitted if that equals the file's name."""
+"""The key for the package's name in a history entry. The key is omitted if the file is named after that package."""
 
 
 class History:
@@ -67,7 +67,7 @@ class History:
 
 
 def _versions(document: dict[str, Any], package: str | None) -> list[str]:
-    """Return a package's versions, newest first. `package` is None for the one that the file is named after."""
+    """Return a package's versions, newest first. With `package=None`, read the entries that name no package."""
     current, entries = {"version": document["current-version"]}, document["history"]
     if not entries or entries[0]["version"] != current["version"]:
         entries = [current, *entries]

@@ -37,7 +37,7 @@ class Host:
         return self.root == Path("/")
 
     def path(self, path: str, *, follow_last: bool = True) -> Path:
-        """Resolve a host path to a path for this process. `..` cannot escape the host's root."""
+        """Translate a path on the host to the path under which this process sees it. `..` stops at the host's root."""
         parts = list(reversed(absolute(path).parts[1:]))
         resolved: list[str] = []
         links = 0
@@ -60,7 +60,10 @@ class Host:
         return self.root.joinpath(*resolved)
 
     def boot_id(self) -> str:
-        """Return the host's boot ID. The container's /proc is a fallback, because the kernel is shared."""
+        """Return the host's boot ID.
+
+        If the host's /proc cannot be read, use the container's /proc, which belongs to the same kernel.
+        """
         for path in (self.path(_BOOT_ID), Path(_BOOT_ID)):
             try:
                 return path.read_text("ascii").strip()
@@ -69,7 +72,9 @@ class Host:
         raise AgentError(f"the host's boot ID cannot be read from {_BOOT_ID}")
 
     def copy_tree(self, source: Path, target: str) -> int:
-        """Copy the content of `source` into the host's `target`, with modes and links. Return how many files changed.
+        """Copy the content of `source` to `target` on the host, and return how many files changed.
+
+        Permissions and symbolic links are preserved.
 
         A file is replaced by a rename, which also works for a running program. Identical files are skipped.
         """
@@ -110,7 +115,8 @@ class Host:
                 _overwrite(source, path)
             elif error.errno == errno.EBUSY:
                 raise AgentError(
-                    f"{target} on the host is a mount point, which a link cannot replace; ship a file instead"
+                    f"{target} on the host is a mount point, which a link cannot replace; "
+                    "put a regular file in the package instead"
                 ) from error
             else:
                 raise
@@ -145,7 +151,7 @@ def _overwrite(source: Path, path: Path) -> None:
 
 
 def _take_over(old: Path, new: Path) -> None:
-    """Copy the owner and SELinux label of the replaced file, which its service may need to read it."""
+    """Give `new` the owner and SELinux label of `old`. Otherwise a service might be unable to read the new file."""
     owned = old.stat()
     with contextlib.suppress(OSError):  # a user namespace may not map the owner
         os.chown(new, owned.st_uid, owned.st_gid)

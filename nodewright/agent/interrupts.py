@@ -1,14 +1,15 @@
 """Runs interrupts: service restarts and reboots. Each command runs once, even if the agent is restarted (AGT-5).
 
-Markers in `interrupts/flags/<resource id>/` record the finished commands. They are numbered, and a package that joins
-the interrupt later can shift the numbers, so each marker lists the services that it is valid for. A marker from another
-agent is valid for all.
+Marker files in `interrupts/flags/<resource id>/` record the finished commands. A marker is named after its command's
+position in the list, and positions shift if another package adds services to the interrupt. So each marker also stores
+the list of services, and counts only for that list. A marker written by another agent implementation always counts.
 
-The agent records the boot ID before a reboot, and only a different boot ID afterwards proves that it happened. For a
-host that keeps no files across a reboot, the operator supplies the earlier boot ID.
+The agent records the boot ID before a reboot. Only a different boot ID afterwards proves that the host rebooted. Some
+hosts lose their files on a reboot, so the operator also passes the old boot ID to the agent.
 
-Restarting the container runtime may kill the agent. A service restart therefore writes a pending marker first, and the
-next attempt repeats the restart only if systemd shows that it did not happen (SAF-9).
+Restarting the container runtime may kill the agent. So before it restarts a service, the agent writes a `.pending`
+marker. If the next attempt finds this marker, it repeats the restart only if systemd shows that the service was not
+restarted (SAF-9).
 """
 
 from __future__ import annotations
@@ -63,7 +64,11 @@ class InterruptRun:
         tracer: Tracer,
         shutdown: Shutdown,
     ) -> None:
-        """`lost_boot` is the boot ID from when the interrupt was due. Pass it only if the package's files are gone."""
+        """Prepare the attempt.
+
+        `lost_boot` is the host's boot ID from before the interrupt, as given by the operator. Pass it only if the
+        package's files are missing from the host, which suggests that a reboot erased the markers too.
+        """
         self._interrupt = interrupt
         self._services_line = f"{_SERVICES_LINE}{' '.join(interrupt.services)}\n"
         self._host = host
@@ -78,7 +83,7 @@ class InterruptRun:
         self._shutdown = shutdown
 
     def run(self) -> bool:
-        """Run the commands that have not finished yet. Return whether all have now."""
+        """Run the interrupt's unfinished commands. Return True if all its commands have now succeeded."""
         for name, command in _named_commands(self._interrupt):
             if self._is_finished(name):
                 self._output.say(f"{name}: {' '.join(command)}: skipped, it already finished")
@@ -146,7 +151,11 @@ class InterruptRun:
         return succeeded
 
     def _was_restarted(self, pending: Path, service: str) -> bool:
-        """Whether an attempt was killed during this restart, and systemd does not show the old invocation."""
+        """Whether a previous attempt restarted the service, but was killed before it could record that.
+
+        True if the `pending` marker exists, unless systemd shows that the service still has the invocation ID stored in
+        the marker.
+        """
         try:
             said = pending.read_text("utf-8", "replace")
         except FileNotFoundError:
@@ -157,7 +166,7 @@ class InterruptRun:
         return not before or self._invocation_id(service) != before
 
     def _invocation_id(self, service: str) -> str:
-        """systemd's ID of the service's current run; empty if it does not run or systemd does not publish one."""
+        """Return systemd's ID for the service's current run, or "" if the service is stopped or no ID is published."""
         for unit in (service, f"{service}.service"):
             with contextlib.suppress(OSError):
                 return str(self._host.path(f"{_UNITS}/invocation:{unit}", follow_last=False).readlink())
@@ -219,7 +228,10 @@ class InterruptRun:
 
 
 def begin_anew(host: Host, root_dir: str, resource_id: str) -> None:
-    """Remove the interrupt markers, because the stages before the interrupt run again and need a new restart."""
+    """Remove the interrupt's markers, so that the interrupt is performed again.
+
+    Call this when a stage that precedes the interrupt runs, because its changes need a new reboot or restart.
+    """
     markers = _markers(host, root_dir, resource_id)
     durable.remove_tree(markers)
     if markers.parent.is_dir():
@@ -239,7 +251,10 @@ def _markers(host: Host, root_dir: str, resource_id: str) -> Path:
 
 
 def _boot_id_in(marker: Path) -> str | None:
-    """Return the marker's boot ID, or None if it is missing. A corrupt marker gives "", which proves no reboot."""
+    """Return the boot ID stored in the marker file, or None if the file is missing.
+
+    For a corrupt file, return "", which the caller does not accept as proof of a reboot.
+    """
     try:
         text = marker.read_text("ascii", "replace").strip()
     except FileNotFoundError:
@@ -248,15 +263,16 @@ def _boot_id_in(marker: Path) -> str | None:
 
 
 def commands(interrupt: Interrupt) -> list[tuple[str, ...]]:
-    """What an interrupt runs on the host, in order."""
+    """Return the commands that the interrupt runs on the host, in order."""
     return [command for _, command in _named_commands(interrupt)]
 
 
 def _named_commands(interrupt: Interrupt) -> list[tuple[str, tuple[str, ...]]]:
-    """The commands with the names of their markers.
+    """Return the interrupt's commands, each with the name of the marker file that records its completion.
 
-    The services of a `restart_all_services` use the markers of a `service_restart`. The Job's second container exists
-    for agents that ignore these services, so with this agent it finds them finished (SAF-9).
+    A `restart_all_services` interrupt can also list services. Some agent implementations ignore that list, so the Job
+    has a second container that runs a `service_restart` for them. This agent restarts them in the first container and
+    uses the marker names of a `service_restart`, so the second container skips them (SAF-9).
     """
     if interrupt.type == "node_restart":
         return [("node_restart_0", ("reboot",))]

@@ -1,10 +1,12 @@
 """Locks that let only one agent at a time work on a package of a host (AGT-3a).
 
-A Job can get two pods: the Job controller creates another if the response to its first create is lost. The lock is an
-`flock`, so the kernel releases it when the process ends. The lock file is never removed, because another agent could
-still hold the removed file. Its content names the work that last succeeded, for an agent that waited.
+A Job can get two pods: the Job controller creates a second pod if the response to its first request is lost. The lock
+is an `flock`, so the kernel releases it when the process ends. The lock file is never removed, because another agent
+could still have the removed file locked. The file's content names the work that last succeeded, so that an agent that
+waited for the lock can skip that work.
 
-Packages of one image run concurrently and share flags and history. Change those only inside `alone`.
+Packages that use the same image run concurrently, and share their flag and history files. Change these files only
+inside the context manager `alone`.
 """
 
 from __future__ import annotations
@@ -42,8 +44,8 @@ class Lock:
     def alone(self, work: str, run: Callable[[], bool]) -> bool:
         """Call `run` while holding the package's lock. Return whether the work succeeded.
 
-        If another agent completed the same `work` while this one waited, it is skipped. If locking fails, `run` is
-        called without the lock.
+        `work` describes what `run` does. If another agent completed the same `work` while this agent waited, `run` is
+        not called. If locking fails, `run` is called without the lock.
         """
         with contextlib.ExitStack() as stack:
             try:
@@ -82,7 +84,7 @@ class Lock:
 def alone(directory: Path, output: Output) -> Iterator[None]:
     """Hold a lock on the directory, or continue without one if it cannot be locked.
 
-    Agents hold it only briefly, unless they are suspended or the disk hangs. A long wait is logged.
+    Agents hold this lock only briefly, unless they are suspended or the disk hangs. A long wait is logged.
     """
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(OSError):
@@ -111,7 +113,7 @@ def _noted(file: BinaryIO) -> str:
 
 
 def _note(file: BinaryIO, work: str) -> None:
-    """Write the note, best effort. It need not survive a reboot, and without it the work is only repeated."""
+    """Write `work` into the lock file, ignoring errors. If the text is lost, a waiting agent just repeats the work."""
     with contextlib.suppress(OSError):
         file.truncate(0)
         file.write(work.encode())

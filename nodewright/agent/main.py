@@ -53,7 +53,7 @@ def main(arguments: Sequence[str] | None = None, environment: Mapping[str, str] 
 
 
 def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdown) -> int:
-    """Run the invocation and return the exit code."""
+    """Run the mode or interrupt that the command line asks for, and return the exit code."""
     output = Output()
     tracer = Tracer(environment, __version__)
     _banner(output, invocation, environment)
@@ -149,7 +149,10 @@ def _banner(output: Output, invocation: Invocation, environment: Mapping[str, st
 
 
 def _copy_package(invocation: Invocation, host: Host, settings: Settings) -> None:
-    """Copy the package to the host, as the init container normally does. An interrupt works without the files."""
+    """Copy the package to the host, for the legacy command line. Normally an init container does this.
+
+    Missing package files are not an error for an interrupt, which does not need them.
+    """
     source = Path(settings.data_dir or _DEFAULT_DATA_DIR)
     if source.is_dir():
         host.copy_tree(source, str(absolute(invocation.copy_dir)))
@@ -158,7 +161,7 @@ def _copy_package(invocation: Invocation, host: Host, settings: Settings) -> Non
 
 
 def _interrupted(copy_dir: Path, settings: Settings) -> tuple[str, str]:
-    """Return the name and version of the interrupt's package, which determine its log directory."""
+    """Return the name and version of the package that requested the interrupt, to choose the log directory."""
     try:
         found = config.read(copy_dir)
     except AgentError:

@@ -1,4 +1,7 @@
-"""Runs a mode: copies the package's files to the host, then runs its steps in order (AGT-2 to AGT-4, AGT-7)."""
+"""Runs one mode of a package, such as `apply` or `apply-check` (AGT-2 to AGT-4, AGT-7).
+
+It copies the package's files to the host, then runs the mode's steps in order.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ _UNKNOWN_VERSION: Final = "unknown"
 
 
 class Mode:
-    """One run of one mode of a package."""
+    """Runs the steps that a package lists for one mode, such as `apply` or `apply-check`."""
 
     def __init__(
         self,
@@ -85,7 +88,7 @@ class Mode:
         directory = self._host.path(self._copy_dir)
         if mounts.is_noexec(directory):
             mounts.allow_exec(directory, self._host.root)
-            self._output.say(f"{self._copy_dir} is on a noexec mount: steps run in a mount namespace that allows them")
+            self._output.say(f"{self._copy_dir} is on a noexec mount: steps run in a mount namespace without noexec")
 
     def _work(self, steps: tuple[Step, ...]) -> bool:
         with alone(self._state_dir, self._output):
@@ -122,7 +125,10 @@ class Mode:
         return not failed and not missing
 
     def _finish(self) -> None:
-        """Record a successful mode on the host. Each write is idempotent, because a killed agent runs again."""
+        """Update the flags and history after the mode has succeeded.
+
+        Each write is idempotent, because the mode runs again if the agent is killed here.
+        """
         if self._stage == "uninstall":
             self._flags.remove_all()
         if self._is_check:
@@ -206,7 +212,7 @@ class Mode:
         )
 
     def _upgrade_defaults(self) -> dict[str, str]:
-        """The versions for every step of an upgrade and of its check, unless the package sets these variables."""
+        """Return default values of PREVIOUS_VERSION and CURRENT_VERSION for `upgrade` and `upgrade-check` steps."""
         if self._stage != "upgrade":
             return {}
         return {
@@ -215,7 +221,10 @@ class Mode:
         }
 
     def _versions(self, step: Step) -> dict[str, str]:
-        """Return the versions for an upgrade step, in argument order. An unknown previous version is empty."""
+        """Return the previous and the current version, in this order, for a step that sets `upgrade_step`.
+
+        The previous version is an empty string if it is unknown.
+        """
         if not step.upgrade_step:
             return {}
         return {
@@ -233,7 +242,8 @@ class Mode:
             if error.errno != errno.EROFS or not error.filename:
                 raise
             raise AgentError(
-                f"{ROOT_FILES_DIR}: {mounts.read_only(error, self._host.root)}; ship the file under a writable path"
+                f"{ROOT_FILES_DIR}: {mounts.read_only(error, self._host.root)}; "
+                "move the file to a path that is writable on the host"
             ) from error
         self._output.say(f"{ROOT_FILES_DIR}: {counted(changed, 'file')} changed on the host")
 

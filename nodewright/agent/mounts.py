@@ -16,7 +16,7 @@ _MS_REC: Final = 0x4000
 _MS_SLAVE: Final = 0x80000
 _NOEXEC: Final = 0x8
 _KEPT_FLAGS: Final = 0x7
-"""Read-only, nosuid and nodev. These and `_NOEXEC` have the same values in statvfs(2) and mount(2)."""
+"""The mount flags read-only, nosuid and nodev. Like `_NOEXEC`, they have the same values in statvfs(2) and mount(2)."""
 
 
 def is_noexec(directory: Path) -> bool:
@@ -46,14 +46,14 @@ def allow_exec(directory: Path, root: Path) -> None:
 
 
 def read_only(error: OSError, root: Path) -> str:
-    """The message for a write that failed with EROFS: the file and its mount, as the host names them."""
+    """Return the message for a write to a read-only mount (EROFS), with the host's paths of the file and the mount."""
     path = Path(error.filename)
     named = Path("/") / path.relative_to(root) if path.is_relative_to(root) else path
     return f"{named} cannot be written, because {mount_point(path, root)} is mounted read-only on the host"
 
 
 def mount_point(path: Path, root: Path) -> str:
-    """The mount that holds `path`, as the host names it; `root` is where the host's root is mounted."""
+    """Return the host's path of the mount that contains `path`. `root` is where the host's root is mounted."""
     try:
         lines = Path("/proc/self/mountinfo").read_bytes().splitlines()
     except OSError:

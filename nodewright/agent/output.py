@@ -35,7 +35,7 @@ class Output:
 
     @classmethod
     def of_package(cls, host: Host, settings: Settings, package: str, version: str) -> Output:
-        """The output of a package's steps, which also goes to the host's log unless that is switched off."""
+        """Create the `Output` for a package's steps. It also writes log files on the host, if the settings allow."""
         return cls(host, f"{settings.log_dir}/{package}/{version}" if settings.write_logs else None)
 
     def say(self, text: str) -> None:
@@ -58,7 +58,7 @@ class Output:
 
     @contextlib.contextmanager
     def log_of(self, step: str) -> Iterator[None]:
-        """Also write lines to a new log file for the step, inside this context."""
+        """Inside the `with` block, also write all output to a new log file for the step."""
         self._log = self._open(step)
         try:
             yield
@@ -83,7 +83,7 @@ class Output:
                 log, self._log = self._log, None
                 with contextlib.suppress(OSError):
                     log.close()
-                self.warn(f"cannot write any more to the log on the host: {error}")
+                self.warn(f"cannot write to the log on the host any longer: {error}")
 
     def _open(self, step: str) -> BinaryIO | None:
         if self._host is None or self._directory is None:
@@ -119,7 +119,7 @@ def _now() -> str:
 
 
 def _keep_newest(directory: Path, step: str) -> None:
-    """Remove the oldest logs of exactly this step: `tune` does not match the logs of `tune-disk`."""
+    """Remove all but the newest `KEPT_LOGS` logs of the step. The step `tune` leaves the logs of `tune-disk` alone."""
     of_step = re.compile(rf"{re.escape(step)}-{_DATE}\.log")
     logs = [path for path in directory.iterdir() if of_step.fullmatch(path.name)]
     # The host's clock may have been set back, so logs dated in the future count as the oldest.

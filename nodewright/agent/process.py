@@ -86,7 +86,7 @@ class _Lines:
 
 
 def _pass_on(process: subprocess.Popen[bytes], streams: Mapping[IO[bytes], _Lines]) -> None:
-    """Forward both streams until they end. Do not wait for a background process that keeps them open."""
+    """Forward stdout and stderr until the program ends, even if a background process still has them open."""
     ended_at: float | None = None
     with selectors.DefaultSelector() as selector:
         for stream, lines in streams.items():

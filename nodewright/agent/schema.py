@@ -54,7 +54,7 @@ def _faults(value: Any, schema: Mapping[str, Any], path: str, root: Mapping[str,
 
 
 def _broken(keyword: str, argument: Any, value: Any) -> Iterator[str]:
-    """Yield the errors of one keyword for one value."""
+    """Check the value against one schema keyword, such as `pattern`, and yield the errors."""
     if keyword == "required":
         yield from (f"{name} is missing" for name in argument if name not in value)
     elif keyword == "const":

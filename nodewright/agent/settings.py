@@ -27,7 +27,7 @@ SHOWN: Final = (
     "SKYHOOK_NODE_ORDER",
     "COPY_RESOLV",
 )
-"""The variables that the banner shows. A fixed list ensures that a package's own variables are never printed."""
+"""The variables that the agent logs at startup. The list is fixed, so a package's own variables are never logged."""
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class Settings:
     """Identifies this run of the package. Interrupt markers are stored under it."""
 
     data_dir: str | None = None
-    """The package's files in the container; only the forms without ROOT_MOUNT copy them."""
+    """The directory of the package's files in the container. Used only if the command line omits ROOT_MOUNT."""
 
     write_logs: bool = True
     always_run: bool = False
@@ -68,5 +68,5 @@ class Settings:
 
 
 def shown(environment: Mapping[str, str]) -> list[str]:
-    """Return the settings for the banner, including the unset ones (AGT-1)."""
+    """Return the settings as the agent logs them at startup, including those that are not set (AGT-1)."""
     return [f"{name}={environment[name]}" if environment.get(name) else f"{name} is not set" for name in SHOWN]

@@ -1,7 +1,8 @@
-"""A span for each step, so that the trace of a rollout reaches into the host (OBS-4).
+"""Records a span for each step, so that a rollout's trace includes the work on the host (OBS-4).
 
-Sent as OTLP in JSON over plain HTTP when TRACEPARENT and an endpoint are set. The standard `OTEL_*` variables give
-endpoint, headers and resource, or turn it off. Best effort: no step waits for it or fails because of it.
+Spans are sent as OTLP JSON over plain HTTP, if TRACEPARENT and an endpoint are set. The standard `OTEL_*` variables set
+the endpoint, headers and resource attributes, or turn tracing off. A step never waits for the collector, and never
+fails because of it.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class Span:
 
 
 class Tracer:
-    """Collects spans and sends them at the end."""
+    """Collects spans, and sends them just before the agent exits."""
 
     def __init__(self, environment: Mapping[str, str], version: str) -> None:
         found = _TRACEPARENT.fullmatch(environment.get(TRACEPARENT, "").strip())
@@ -130,7 +131,7 @@ def _attributes(values: Mapping[str, str | int]) -> list[dict[str, Any]]:
 
 
 def _url(environment: Mapping[str, str]) -> str:
-    """Return the traces endpoint unchanged if it is set, else the general endpoint plus `/v1/traces`."""
+    """Return the URL for spans: the OTLP traces endpoint if set, else the general OTLP endpoint plus `/v1/traces`."""
     base = environment.get(ENDPOINT, "").strip().rstrip("/")
     return environment.get(TRACES_ENDPOINT, "").strip() or f"{base}/v1/traces"
 
