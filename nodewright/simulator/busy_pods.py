@@ -1,4 +1,4 @@
-"""`simulate --busy`: protected pods that end after a given time."""
+"""Implements `simulate --busy`, which adds protected pods that end after a given time."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -14,7 +14,10 @@ from nodewright.simulator.made_pods import NAMESPACE, Body, MadePods, PodsError,
 def with_busy_pods(
     made: MadePods, given: Sequence[str], nodes: Collection[str], specs: Collection[NodeWrightSpec]
 ) -> MadePods:
-    """Add a protected pod for each `NODE=DURATION`, and end an existing pod for each `NAMESPACE/POD=DURATION`.
+    """Return `made` with the `--busy` values in `given` applied.
+
+    `NODE=DURATION` adds a protected pod that runs on the node for that long. `NAMESPACE/POD=DURATION` makes an existing
+    pod end after that time.
 
     Raises:
         PodsError: a value is malformed, or names no node or pod of the simulation.
@@ -36,7 +39,10 @@ def with_busy_pods(
             raise PodsError(f"the simulation has no node or pod {target!r}; use a name such as {min(nodes)}")
     notes = []
     if pods and not selectors and not any(spec.workloads.honor_pod_annotation for spec in specs):
-        notes.append("drains evict the pods of --busy: set podNonInterruptLabels or workloads.honorPodAnnotation")
+        notes.append(
+            "drains evict the pods that --busy adds; "
+            "to protect them, set podNonInterruptLabels or workloads.honorPodAnnotation"
+        )
     return replace(made, pods=(*made.pods, *pods), notes=(*made.notes, *notes), ends=ends)
 
 

@@ -1,4 +1,4 @@
-"""A rich console that prints text from files and clusters as text (CLI-16)."""
+"""A `rich` console that prints text literally, so text from files and clusters cannot control the terminal (CLI-16)."""
 
 from collections.abc import Iterable
 
@@ -15,6 +15,6 @@ class PlainConsole(Console):
         super().__init__(stderr=stderr, soft_wrap=soft_wrap, highlight=False, markup=False, emoji=False)
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        """Render as usual; only rich's own control segments keep their escape sequences."""
+        """Render as `Console` does, but escape control characters, except in the codes that `rich` generates."""
         for segment in super().render(renderable, options):
             yield segment if segment.control else segment._replace(text=printable(segment.text))

@@ -1,4 +1,4 @@
-"""Computes a rollout's time out of service, its ideal duration, and advice to reduce both (WRK-10)."""
+"""Computes how long a rollout keeps nodes cordoned, how fast it could be at best, and advice on both (WRK-10)."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,13 +12,13 @@ from nodewright.model.reason import Code
 from nodewright.simulator.timeline import Timeline, Track
 
 FAR: Final = 1.2
-"""Advice is given when a time is at least this multiple of the ideal."""
+"""Advice is given when an actual duration is at least this many times the ideal duration."""
 _IN_PROGRESS: Final = "in_progress"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cost:
-    """The cost of one NodeWright's rollout, in seconds."""
+    """How long one NodeWright's rollout kept nodes cordoned, and how long it would ideally take. Times are seconds."""
 
     out_of_service: float = 0.0
     """The total time for which nodes were cordoned by this NodeWright."""
@@ -44,9 +44,9 @@ def cost_of(
     *,
     together: Container[str] = (),
 ) -> Cost:
-    """Compute the cost so far, with the budgets in `status`. Without a `spec` there is no advice.
+    """Compute the rollout's `Cost` up to now, using the budgets in `status`. Advice is given only with a `spec`.
 
-    `together` has the nodes under `topology.together`, to which `pacing: Rolling` does not apply.
+    `together` names the nodes that a policy with `topology.together` selects. `pacing: Rolling` does not apply to them.
     """
     tracks, now = list(timeline.tracks.get(name, {}).values()), timeline.now
     cordons = [(start, now if end is None else end) for track in tracks for start, end in track.cordons]
@@ -94,7 +94,10 @@ def _ideal(tracks: Iterable[Track], budget: int, now: float) -> float:
 
 
 def _batched(tracks: Iterable[Track], budget: int, now: float) -> float:
-    """Sum the time of each batch's slowest node, without waits that pacing cannot shorten, such as windows."""
+    """Add up how long the slowest node of each batch was in progress.
+
+    This leaves out waits that pacing cannot shorten, such as the wait for a maintenance window.
+    """
     slowest: dict[tuple[int, int | None], float] = {}
     for track in tracks:
         key = (track.rollout, track.batch)
@@ -110,7 +113,10 @@ def _may_roll(spec: NodeWrightSpec) -> bool:
 def _on_pacing(spec: NodeWrightSpec, took: float, ideal: float) -> Iterator[str]:
     if ideal and took >= FAR * ideal:
         where = " in compartments without a strategy" if spec.deployment_policy else ""
-        yield f"Each batch waits for its slowest node. pacing: Rolling refills a free place immediately{where}."
+        yield (
+            "Each batch waits for its slowest node. "
+            f"pacing: Rolling starts the next node as soon as any node finishes{where}."
+        )
 
 
 def _on_cordons(spec: NodeWrightSpec, tracks: Iterable[Track], timeline: Timeline, total: float) -> Iterator[str]:

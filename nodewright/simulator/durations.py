@@ -1,7 +1,8 @@
-"""Draws the default durations of simulated containers from a seed, close to those of real packages.
+"""Chooses how long simulated containers run: seeded random durations, close to those of real packages.
 
-A draw depends only on the container and not on the order of events, so adding a node does not change the others. Each
-node has its own pace. The kubelets get `Durations` through `Timing.step_of`.
+A duration depends only on the seed and the container, not on the order of events. So adding a node does not change the
+durations on other nodes. Each node also has its own speed factor. The kubelets get `Durations` through
+`Timing.step_of`.
 """
 
 import hashlib
@@ -25,15 +26,15 @@ STAGES: Final[Mapping[str, Range]] = {
     Stage.UNINSTALL: (10.0, 30.0),
     Stage.UNINSTALL_INTERRUPT: (5.0, 20.0),
 }
-"""The duration of each stage's work container."""
+"""For each stage, the range of durations of the container that does the stage's work."""
 PULL: Final = "pull"
 """The pseudo-stage for pulling one image to one node. It takes no time unless a duration is given."""
 OTHERS: Final = 0.0
-"""The duration of the copy and check containers. A nonzero value would cost three writes per container."""
+"""The duration of the copy and check containers. A nonzero value would add three API writes for each container."""
 PACES: Final[Range] = (0.85, 1.3)
 """The range of the factor by which each node scales its durations."""
 _SKEW: Final = 1.7
-"""Most draws are near the shortest, a few near the longest."""
+"""The exponent that skews the random durations: most are near the shortest, and a few near the longest."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +52,7 @@ class Durations:
 
     @property
     def has_slow_pulls(self) -> bool:
-        """Whether pulls take time."""
+        """Whether image pulls have a duration above zero."""
         return self.stages.get(PULL, (0.0, 0.0))[1] > 0
 
     def pull(self, node: str, image: str) -> float:

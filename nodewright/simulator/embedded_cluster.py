@@ -37,7 +37,7 @@ PATIENT: Final = ControllerSettings(
     pod_garbage_seconds=600.0,
     job_tells_ends_only=True,
 )
-"""Controller settings for kubelets that send no heartbeats: their nodes stay Ready."""
+"""Controller settings under which nodes stay Ready even though their kubelets send no heartbeats."""
 
 _PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
 
@@ -46,7 +46,7 @@ Operator = Callable[[ApiServer, Clock], Awaitable[object]]
 
 
 class EmbeddedCluster:
-    """An async context manager that runs the cluster. If a part fails, the block ends with its error.
+    """An async context manager that runs the cluster. If a component fails, the `async with` block raises its error.
 
     Create objects with `load`, then call `start` with the names of the nodes to simulate.
     """
@@ -62,9 +62,10 @@ class EmbeddedCluster:
         namespace: str = NAMESPACE,
         all_namespaces: bool = False,
     ) -> None:
-        """Create it inside a running loop.
+        """Create the cluster. An event loop must be running.
 
-        `seed` determines UIDs and names. Kubelets run the pods of `namespace`, or of all with `all_namespaces`.
+        `seed` determines generated UIDs and names. The kubelets run only the pods in `namespace`, unless
+        `all_namespaces` is set.
         """
         self.clock = VirtualClock()
         self.server = ApiServer(clock=self.clock, rng=random.Random(seed), managed_fields=False, window=2_000)
@@ -88,7 +89,7 @@ class EmbeddedCluster:
         return self.server.load(item)
 
     def client(self, name: str) -> EmbeddedClient:
-        """Return a client of the server with that user agent."""
+        """Return a client of the embedded API server, with `name` as its user agent."""
         return EmbeddedClient(self.server, user_agent=name, clock=self.clock, max_in_flight=64)
 
     async def start(self, *, nodes: Sequence[str], template: NodeTemplate | None = None) -> None:
@@ -118,11 +119,11 @@ class EmbeddedCluster:
         await self.kubelets.wait_ready()
 
     def start_operator(self, operator: Operator) -> asyncio.Task[object]:
-        """Start an operator; it may be cancelled and another one started."""
+        """Start an operator and return its task. The caller may cancel the task and start another operator."""
         return self._begin(operator(self.server, self.clock), "operator")
 
     def run(self, work: Awaitable[object], name: str) -> None:
-        """Run another task until the cluster stops."""
+        """Run `work` as a background task, which is cancelled when the cluster stops."""
         self._begin(work, name)
 
     def _begin(self, work: Awaitable[object], name: str) -> asyncio.Task[object]:
@@ -146,7 +147,9 @@ class EmbeddedCluster:
 
 
 def _with_open_status(crd: dict[str, Any]) -> dict[str, Any]:
-    """Return the CRD without the status schema, whose validation is a third of the work for a thousand nodes.
+    """Return the CRD without its status schema, to speed up the simulation.
+
+    With a thousand nodes, validating the status would be a third of the work.
 
     The cluster tests check that the operator's statuses are valid.
     """

@@ -26,7 +26,11 @@ _SERVICE_ACCOUNT: Final = Resource("", "v1", "serviceaccounts", "ServiceAccount"
 
 
 class EmbeddedProcess(Cluster):
-    """A context manager for the process, which also ends if this process does. See `embedded_server` for `speed`."""
+    """A context manager that runs the embedded API server in a child process.
+
+    The child never outlives the calling process. `speed` divides the controllers' delays, as described in
+    `embedded_server.hurried`.
+    """
 
     def __init__(self, *, speed: float = 1.0) -> None:
         self._speed = speed
@@ -73,7 +77,7 @@ class EmbeddedProcess(Cluster):
         return path
 
     def check_running(self) -> None:
-        """Raises ``ProcessError`` with the end of its log when the process has ended."""
+        """Raise ``ProcessError`` if the server process has ended. The error includes the end of the server's log."""
         self._processes.check_running(_NAME)
 
     def _ask(self, work: Callable[[Client], Awaitable[None]], timeout: float) -> None:

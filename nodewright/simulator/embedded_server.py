@@ -1,7 +1,8 @@
 """Serves the embedded API server over HTTPS, with its controllers, until SIGTERM.
 
-It writes `admin.kubeconfig` into the folder and prints `ready` when the controllers have started. NodeWright's CRDs are
-preinstalled, because the garbage collector discovers kinds only once. `embedded_process` runs it as a `Cluster`.
+It writes `admin.kubeconfig` into the folder given on the command line, and prints `ready` when the controllers have
+started. NodeWright's CRDs are preinstalled, because the garbage collector discovers kinds only at startup.
+`embedded_process` wraps this program as a `Cluster`.
 """
 
 import argparse

@@ -9,7 +9,7 @@ from controller_runtime.testing.rules import Rule, parse_rule
 
 
 class Harm(StrEnum):
-    """What happens to a node once its packages are complete."""
+    """The ways in which a `--fail` rule can make a node unhealthy after its packages are complete."""
 
     UNHEALTHY = "unhealthy"
     """The check never passes."""
@@ -25,7 +25,11 @@ _KEYS: Final = ("cr", "package", "version", "node", "check")
 
 @dataclass(frozen=True, slots=True)
 class HealthRule:
-    """A health failure and its value. The `container` pattern of `rule` matches the name of the check."""
+    """A parsed `--fail` rule for health checks.
+
+    `amount` is the number after `=`: seconds, or how much of a resource is lost. The `container` pattern of `rule` is
+    matched against the name of the check.
+    """
 
     harm: Harm
     amount: float
@@ -33,7 +37,11 @@ class HealthRule:
 
 
 def parse_health_rule(text: str) -> HealthRule | None:
-    """Parse `key=pattern,...:harm[=number][,option=value]`, or return None for another outcome. Raises ValueError."""
+    """Parse a rule of the form `key=pattern,...:OUTCOME[=number][,option=value]`.
+
+    Return None if OUTCOME is not a `Harm`, which means that the rule is not about health checks. Raises ValueError for
+    an invalid health rule.
+    """
     found = _FORM.fullmatch(text)
     if found is None:
         return None

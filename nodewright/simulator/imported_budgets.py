@@ -1,8 +1,8 @@
 """Translates a real cluster's PodDisruptionBudgets into budgets that behave the same on the simulated pods.
 
-What a real budget allows also depends on things that a simulation lacks: the replicas that controllers want, custom
-controllers included, and pods that are pending or run on other nodes. They stay constant during a simulation. So each
-budget becomes a fixed `minAvailable` over the simulated pods, with the same margin that the real budget has.
+A real budget also depends on things that the simulation lacks: the replica counts of controllers, including custom
+controllers, and pods that are pending or run on other nodes. These are assumed to stay constant. So each budget becomes
+a fixed `minAvailable` over the simulated pods, chosen to leave as many spare healthy pods as the real budget has.
 """
 
 import math
@@ -18,7 +18,7 @@ from nodewright.model.reboot_inputs import BudgetSelector
 from nodewright.words import shortened
 
 _WITHOUT_SCALE: Final = frozenset({"DaemonSet", "Job", "Node"})
-"""Built-in controllers without a scale subresource. A budget that needs their replica count allows nothing."""
+"""Built-in owner kinds without a scale subresource. A budget that needs their replica count allows no eviction."""
 _BROKEN: Final = -1
 _NAMES_SHOWN: Final = 5
 
@@ -58,7 +58,7 @@ class ExportedBudget(msgspec.Struct, frozen=True):
 
     @property
     def current_status(self) -> _Status | None:
-        """The status, if the disruption controller has written one for this spec."""
+        """The budget's status, or None if the disruption controller has not written a status for the current spec."""
         status = self.status
         if status is None or status.expected_pods is None or status.observed_generation < self.metadata.generation:
             return None
@@ -67,14 +67,18 @@ class ExportedBudget(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ImportedBudgets:
-    """The spec fields that replace each budget's bounds, by `namespace/name`, and notes on the assumptions made."""
+    """The result of `import_budgets`.
+
+    `bounds` maps each budget's `namespace/name` to the spec fields that replace its `minAvailable` or `maxUnavailable`.
+    `notes` tells the user what was assumed.
+    """
 
     bounds: dict[str, dict[str, Any]]
     notes: tuple[str, ...]
 
 
 def is_healthy(pod: WorkloadPod) -> bool:
-    """Whether a budget counts the pod. A running pod that was exported without conditions counts as Ready."""
+    """Whether a budget counts the pod as healthy. A running pod exported without conditions counts as Ready."""
     is_ready = pod.ready or (pod.status.phase == "Running" and not pod.status.conditions)
     return is_ready and pod.metadata.deletion_timestamp is None
 
@@ -82,7 +86,10 @@ def is_healthy(pod: WorkloadPod) -> bool:
 def import_budgets(
     budgets: Iterable[ExportedBudget], pods: Iterable[WorkloadPod], simulated: Collection[str]
 ) -> ImportedBudgets:
-    """Translate the budgets that cover a simulated pod. `pods` is the whole export; `simulated` has pod keys."""
+    """Translate each budget that selects at least one simulated pod.
+
+    `pods` has all exported pods. `simulated` has the `namespace/name` of the pods that are simulated.
+    """
     by_namespace: dict[str, list[WorkloadPod]] = defaultdict(list)
     for pod in pods:
         by_namespace[pod.metadata.namespace].append(pod)
@@ -113,7 +120,7 @@ def _bounds(budget: ExportedBudget, covered: Sequence[WorkloadPod], *, healthy_h
 
 
 def _margin(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> tuple[int, int]:
-    """Return the budget's surplus of healthy pods (negative for a shortfall), and how many it needs."""
+    """Return how many healthy pods the budget can spare (negative if it has too few), and how many it needs."""
     if budget.has_failed:
         return _BROKEN, 0
     if (status := budget.current_status) is not None:
@@ -124,7 +131,7 @@ def _margin(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> tuple[int
 
 
 def _desired(spec: _Spec, covered: Sequence[WorkloadPod]) -> int | None:
-    """Return the healthy pods that a budget needs if all replicas exist; None if that cannot be calculated."""
+    """Return how many healthy pods the budget needs, assuming that all replicas exist. None if that is unknown."""
     if spec.max_unavailable is None and not isinstance(spec.min_available, str):
         return spec.min_available
     live = (pod for pod in covered if not pod.finished and pod.metadata.deletion_timestamp is None)
@@ -145,7 +152,7 @@ def _assumptions(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> Iter
     if budget.has_failed:
         yield "the disruption controller cannot calculate it (SyncFailed); assuming that it keeps allowing no eviction"
     elif status is None:
-        yield "no current status; assuming that its controllers are scalable and want one replica per existing pod"
+        yield "no current status; assuming that the owners of its pods are scalable and have all their replicas"
     elif status.current_healthy != healthy:
         yield "its status and the exported pods differ in the number of healthy pods; assuming that the status is right"
     elif status.current_healthy < (status.expected_pods or 0):

@@ -62,7 +62,11 @@ class _Nodes(msgspec.Struct):
 
 
 class Applying:
-    """Applies documents. It remembers each object's last one, to remove labels and annotations that are dropped."""
+    """Applies manifests to the simulated cluster, as `kubectl apply` would.
+
+    It remembers the metadata last applied to each object, so that it can remove the labels and annotations that the
+    next manifest omits.
+    """
 
     def __init__(self, server: ApiServer, first: Iterable[Document]) -> None:
         self._server = server
@@ -93,7 +97,10 @@ class Applying:
         self._last[document.kind, document.name] = document.fields["metadata"]
 
     def _check_uninstalls(self, document: Document, live: Mapping[str, Any]) -> None:
-        """Run admission's check of packages that nodes still have (ADM-18), since the simulation has no webhooks."""
+        """Reject a change that the admission webhook would reject because nodes still have a package (ADM-18).
+
+        The simulation runs no webhooks, so the check is made here.
+        """
         if document.kind != keys.NODEWRIGHT_KIND:
             return
         before, after = (parse_nodewright_spec(spec) for spec in (live, document.fields.get("spec") or {}))

@@ -1,7 +1,8 @@
 """Builds the nodes of a simulation: generated to fit the manifests, or read from `kubectl get nodes -o json`.
 
-Generated nodes get the labels that the selectors require. They are distributed in turn over selectors that exclude each
-other, and over the compartments of the policies in use. The functions are pure.
+Generated nodes get the labels that the selectors require. If selectors exclude each other, the nodes are divided among
+them round-robin. The nodes are divided among the compartments of a DeploymentPolicy in the same way. The functions are
+pure.
 """
 
 import itertools
@@ -23,7 +24,7 @@ Labels = dict[str, str]
 _COMMAND: Final = "kubectl get nodes -o json"
 _PACKAGES_A_GIB: Final = 8_000
 _PACKAGES_A_MINUTE: Final = 5_000
-"""The approximate cost of simulating packages (`python -m tests.benchmarks.simulation`)."""
+"""About how many package installations are simulated in a minute (`python -m tests.benchmarks.simulation`)."""
 MOST: Final = 10_000
 """The most nodes in a simulation. A larger result would be unreadable."""
 
@@ -43,7 +44,7 @@ class MadeNodes:
 
     @property
     def names(self) -> list[str]:
-        """All names, in order."""
+        """The names of the nodes, in the order of `items`."""
         return [item["metadata"]["name"] for item in self.items]
 
 
@@ -136,7 +137,7 @@ def _check_shape(name: str, raw: Mapping[str, Any]) -> None:
 
 
 def _checked(name: str, item: dict[str, Any]) -> dict[str, Any]:
-    """Return the node if the operator can decode it. Otherwise it would be skipped silently."""
+    """Return the node, or raise `NodesError` if the operator could not decode it and so would silently skip it."""
     try:
         msgspec.convert(item, Node)
     except msgspec.ValidationError as error:
@@ -169,7 +170,10 @@ def _groups(specs: Mapping[str, NodeWrightSpec]) -> tuple[list[_Group], list[str
 
 
 def labels_for(selectors: Sequence[LabelSelector], turn: int) -> Labels | None:
-    """Return labels that satisfy all selectors, or None. `turn` chooses among the values of an `In`."""
+    """Return labels that satisfy all the selectors, or None if there are no such labels.
+
+    If an `In` expression allows several values, `turn` is the index of the value to try first.
+    """
     wanted: Labels = {}
     choices: list[tuple[str, tuple[str, ...]]] = []
     for selector in selectors:
@@ -215,7 +219,10 @@ def _with_compartment(
     policies: Mapping[str, DeploymentPolicySpec],
     number: int,
 ) -> Labels:
-    """Add the labels of the next compartment in turn, unless they conflict with the node's selectors."""
+    """Add the labels of one compartment to a node's labels, unless they conflict with `selectors`.
+
+    The compartment is chosen round-robin, by the node's `number`.
+    """
     labels = own
     for name in names:
         policy = policies.get(specs[name].deployment_policy)
@@ -238,7 +245,8 @@ def _told(labels_of: Sequence[Labels]) -> str:
     if set(kinds) == {()}:
         return f"{counted(len(labels_of), 'node')}; the nodeSelectors require no labels"
     parts = [
-        f"{count} with {', '.join(f'{k}={v}' for k, v in kind) or 'none'}" for kind, count in list(kinds.items())[:6]
+        f"{count} with {', '.join(f'{k}={v}' for k, v in kind) or 'no labels'}"
+        for kind, count in list(kinds.items())[:6]
     ]
     parts += [counted(len(kinds) - 6, "more combination")] if len(kinds) > 6 else []
     return f"{counted(len(labels_of), 'node')} with labels taken from the nodeSelectors: {'; '.join(parts)}"

@@ -1,7 +1,7 @@
 """Builds the workload pods of a simulation: generated, or read from `kubectl get pods,pdb -A -o json`.
 
-A pod keeps what drains and budgets depend on: owner, labels, tolerations, emptyDir volumes, grace period and readiness.
-`imported_budgets` translates the budgets, and `simulated_workloads` runs the pods.
+An imported pod keeps the fields that drains and budgets depend on: owner, labels, tolerations, emptyDir volumes, grace
+period and readiness. `imported_budgets` translates the budgets, and `simulated_workloads` runs the pods.
 """
 
 from collections import Counter
@@ -39,14 +39,14 @@ class PodsError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class MadePods:
-    """The objects to create, in this order, and notes for the user."""
+    """The workload objects to create (owners first, then budgets, then pods), and notes for the user."""
 
     owners: tuple[Body, ...] = ()
     budgets: tuple[Body, ...] = ()
     pods: tuple[Body, ...] = ()
     notes: tuple[str, ...] = ()
     ends: Mapping[str, float] = field(default_factory=dict)
-    """By `namespace/name`, the second of the rollout at which a pod ends by itself."""
+    """When pods end by themselves: maps a pod's `namespace/name` to seconds since the start of the rollout."""
 
     @property
     def namespaces(self) -> list[str]:
@@ -83,7 +83,7 @@ def make_pods(count: int, nodes: Sequence[str]) -> MadePods:
 
 
 def job_pod(name: str, node: str, *, labels: Mapping[str, str], annotations: Mapping[str, str]) -> Body:
-    """Return the pod of a batch job on a node."""
+    """Return the manifest of a workload pod that runs on `node` and is owned by a Job."""
     owners = [_reference({"kind": "Job", "name": name, "controller": True})]
     meta = {"name": name, "namespace": NAMESPACE, "labels": dict(labels), "annotations": dict(annotations)}
     return _pod({**meta, "ownerReferences": owners}, {"nodeName": node})
@@ -110,7 +110,7 @@ def read_pods(text: str, nodes: Sequence[str]) -> MadePods:
     if not running:
         return MadePods(notes=("there are no running workload pods, so drains have nothing to evict",))
     if not here:
-        raise PodsError("has no pod on any of the nodes; pass the same cluster's nodes with --nodes-from")
+        raise PodsError("has no pod on any simulated node; pass the same cluster's nodes with --nodes-from")
     if len(here) > MOST:
         raise PodsError(f"has {len(here)} pods; at most {MOST} can be simulated")
     exported, simulated = [pod for pod, _ in pods], [pod for pod, _ in here]
@@ -205,7 +205,10 @@ def _imported_pod(seen: WorkloadPod, raw: Mapping[str, Any]) -> Body:
 
 
 def _imported_budget(budget: ExportedBudget, raw: Mapping[str, Any], bounds: Body | None) -> Body:
-    """Build the budget with its translated `bounds`. One that covers no simulated pod keeps its original bounds."""
+    """Build a simulated budget from an exported budget and its translated `bounds`.
+
+    Without `bounds`, the budget keeps its own `minAvailable` or `maxUnavailable`.
+    """
     spec = _part(raw, "spec")
     kept = ("selector", "unhealthyPodEvictionPolicy", *(() if bounds else ("minAvailable", "maxUnavailable")))
     fields = {key: spec[key] for key in kept if spec.get(key) is not None}
@@ -232,7 +235,7 @@ def _reference(raw: Mapping[str, Any]) -> Body:
 
 
 def _owners(pods: Sequence[Body]) -> list[Body]:
-    """Build the scalable owners, each with as many replicas as it has pods."""
+    """Build the ReplicaSets, Deployments and StatefulSets that own the pods, with one replica for each pod."""
     replicas = Counter(
         (one["kind"], one["name"], pod["metadata"]["namespace"])
         for pod in pods

@@ -30,7 +30,7 @@ class Ending(StrEnum):
     STUCK = "stuck"
     """Nothing more would happen without user action."""
     TIME = "time"
-    """The time limit was reached, or there was activity but no stage succeeded for too long."""
+    """The time limit was reached, or the rollout kept changing for too long without any stage succeeding."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,7 +102,7 @@ class CrOutcome:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BudgetOutcome:
-    """A PodDisruptionBudget that blocked drains. `nodes` is in the order of their first denied eviction."""
+    """A PodDisruptionBudget that blocked drains. `nodes` lists the nodes in the order in which they were blocked."""
 
     name: str
     nodes: tuple[str, ...]
@@ -110,7 +110,7 @@ class BudgetOutcome:
     """The longest time for which it blocked one node."""
     total: float
     still: tuple[str, ...]
-    """The nodes that it holds at the end."""
+    """The nodes whose drain the budget still blocks when the simulation ends."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +124,7 @@ class Outcome:
     """The virtual seconds until the last change."""
     crs: tuple[CrOutcome, ...]
     played: float = 0.0
-    """The virtual seconds until the simulation ended. It exceeds `seconds` if the end was idle."""
+    """The virtual seconds until the simulation ended. This exceeds `seconds` by any idle time after the last change."""
     budgets: tuple[BudgetOutcome, ...] = ()
     """The budgets that blocked a drain, the longest first."""
     edits: tuple[tuple[float, str], ...] = ()
@@ -133,7 +133,7 @@ class Outcome:
     unused_rules: tuple[str, ...] = ()
     """The `--fail` rules that matched nothing."""
     schedule: Schedule | None = None
-    """Dates, closed times and domains; None without a start time and MaintenancePolicies."""
+    """The rollout's dates, windows and domains. None if there is neither a start time nor a MaintenancePolicy."""
 
     @property
     def succeeded(self) -> bool:
@@ -238,7 +238,8 @@ def _plain(cr: CrOutcome) -> dict[str, Any]:
 def of_any_node(text: str, node: str) -> str:
     """Replace the node's name and its Job's name in a text, so that it reads the same for all nodes.
 
-    A Job's name contains an altered or truncated node name, and is recognized by its trailing digest (CON-12).
+    A Job's name may contain the node's name only in an altered or truncated form, so it is also recognized by the hash
+    at its end (CON-12).
     """
     text = re.sub(rf"Job (?:\S*{re.escape(node)}\S*|[a-z0-9-]+-[0-9a-f]{{12}}(?![\w-]))", "its Job", text)
     return re.sub(rf"(?:node )?(?<![\w.-]){re.escape(node)}(?![\w.-])", "the node", text)

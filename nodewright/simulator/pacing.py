@@ -1,4 +1,7 @@
-"""Describes how `pacing: Rolling` started the nodes. Status cannot show that, because it counts one batch (WRK-1)."""
+"""Works out how nodes were started under `pacing: Rolling`.
+
+The NodeWright's status cannot show this, because it counts a rolling rollout as a single batch (WRK-1).
+"""
 
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
@@ -11,16 +14,19 @@ _Period = tuple[float, float]
 
 @dataclass(frozen=True, slots=True)
 class Refills:
-    """The compartments that started more nodes within one recorded batch, after others had finished."""
+    """The compartments in which nodes started after others had finished, although the status shows only one batch."""
 
     rolling: frozenset[str] = frozenset()
-    """Those that refilled each free place."""
+    """The compartments in which the next node started as soon as any node finished."""
     together: tuple[tuple[str, tuple[int, ...]], ...] = ()
-    """Those that `topology.together` kept in batches, each with the sizes of these batches."""
+    """The compartments that still ran in batches because of `topology.together`, each with its batch sizes."""
 
 
 def refills_of(tracks: Mapping[str, Track], together: Container[str], now: float) -> Refills:
-    """Classify the compartments of a `Rolling` NodeWright. `together` has the nodes under `topology.together`."""
+    """Find which compartments of a `pacing: Rolling` NodeWright started nodes one by one, and which ran in batches.
+
+    `together` names the nodes that a policy with `topology.together` selects.
+    """
     compartments: dict[str, dict[str, Track]] = {}
     for node, track in tracks.items():
         if track.batch:
@@ -43,7 +49,10 @@ def _has_refilled(tracks: Iterable[Track], now: float) -> bool:
 
 
 def _periods(track: Track, now: float) -> list[_Period]:
-    """Return when the node was in progress: one period for each change, including its retries and pauses."""
+    """Return the periods in which the node was in progress.
+
+    A period lasts until the node is complete, so a retry or a pause does not start a new period.
+    """
     periods: list[_Period] = []
     start = None
     for saying, end in zip(track.sayings, [*(later.at for later in track.sayings[1:]), now], strict=False):
@@ -56,7 +65,7 @@ def _periods(track: Track, now: float) -> list[_Period]:
 
 
 def _batch_sizes(periods: Iterable[_Period]) -> tuple[int, ...]:
-    """Count the periods in each group. A new group begins when all earlier periods have ended."""
+    """Group overlapping periods into batches, and return the size of each batch."""
     sizes: list[int] = []
     busy_until = 0.0
     for start, end in sorted(periods):

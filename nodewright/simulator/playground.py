@@ -159,7 +159,7 @@ def _file(text: str) -> Path:
 
 
 def _rule(text: str) -> str:
-    """Validate a rule before the slow start of a control plane. The kubelets parse it again."""
+    """Validate a rule now, so that a typo is reported before the slow start of the control plane."""
     try:
         parse_rule(text)
     except ValueError as error:

@@ -25,7 +25,11 @@ def parse_domains(texts: Sequence[str], nodes: int) -> dict[str, int]:
 def with_policy_labels(
     nodes: MadeNodes, policies: Sequence[Maintenance], domains: Mapping[str, int], selectors: Collection[LabelSelector]
 ) -> MadeNodes:
-    """Label the nodes without breaking a match of `selectors`. Policies that exclude each other split the nodes."""
+    """Add the labels of `domains`, and the labels that the policies select, to the nodes.
+
+    A policy's labels are left out if the node would then no longer match one of `selectors`. If the policies' selectors
+    exclude each other, each policy gets a share of the nodes.
+    """
     items, total = [], len(nodes.items)
     for number, item in enumerate(nodes.items):
         labels = {**item["metadata"]["labels"], **{key: _domain(key, n, number, total) for key, n in domains.items()}}
@@ -55,6 +59,6 @@ def policy_notes(nodes: MadeNodes, policies: Sequence[Maintenance]) -> Iterator[
 
 
 def _domain(key: str, count: int, number: int, total: int) -> str:
-    """Return the node's domain. Consecutive nodes share one, so `zone-1` has the first nodes."""
+    """Return the domain of node `number`. Domains are ranges of consecutive nodes, so `zone-1` has the first nodes."""
     word = key.rpartition("/")[2].rpartition(".")[2][:40].lstrip("-_")
     return f"{word}-{number * count // total + 1:0{len(str(count))}d}"

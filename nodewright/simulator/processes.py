@@ -1,7 +1,7 @@
 """Runs the operator and simulated kubelets as local processes, each with a log.
 
-The control plane's ``Keeper`` ensures that none outlives the caller. Fault tests, the benchmark and the playground use
-this module to start, kill, pause and stop an operator. All calls are synchronous.
+The control plane's ``Keeper`` ensures that no process outlives the caller. Fault tests, the benchmark and the
+playground use this module to start, kill, pause and stop an operator. All calls are synchronous.
 """
 
 import os
@@ -52,9 +52,9 @@ class Processes:
     ) -> int:
         """Start ``nodewright operator`` with ``kubeconfig`` and return its process ID without waiting.
 
-        It uses the production defaults, except that ports and webhooks are off and
-        ``AGENT_IMAGE`` is set. ``environment`` overrides these. Reusing the name of an ended process restarts it and
-        appends to its log.
+        The operator uses the production defaults, except that its ports and webhooks are off and ``AGENT_IMAGE`` is
+        set. ``environment`` overrides these settings. If ``name`` is that of a process that has ended, the new process
+        appends to the same log.
         """
         settings = {"AGENT_IMAGE": AGENT_IMAGE, **_NO_PORTS, **(environment or {})}
         return self.start(name, ["-m", "nodewright", "operator", "--kubeconfig", str(kubeconfig)], environment=settings)
@@ -93,7 +93,7 @@ class Processes:
         return pid
 
     def start(self, name: str, arguments: Sequence[str], *, environment: Mapping[str, str] | None = None) -> int:
-        """Start this Python with ``arguments`` and additional ``environment``. Return the process ID."""
+        """Start the current Python interpreter with ``arguments`` and extra ``environment``. Return the process ID."""
         inherited = {**os.environ, "PYTHONPATH": str(_CHECKOUT), "PYTHONUNBUFFERED": "1"}
         pid = self._keeper.start(
             name, [sys.executable, *arguments], log=self.log(name), environment={**inherited, **(environment or {})}
@@ -103,7 +103,7 @@ class Processes:
         return pid
 
     def log(self, name: str) -> Path:
-        """Return the file with the process's stdout and stderr from all its runs. It is removed on exit."""
+        """Return the file with the output of all runs of the process. It is removed when the ``with`` block ends."""
         return self._folder / f"{name}.log"
 
     def log_tail(self, name: str, lines: int = 20) -> str:
@@ -137,7 +137,7 @@ class Processes:
     def stop(self, name: str, *, within: float = 30.0) -> int:
         """Stop the process with SIGTERM, or SIGKILL after ``within`` seconds.
 
-        Return its exit code, even if it had ended.
+        Return the exit code, also if the process had already ended.
         """
         self._keeper.signal(name, signal.SIGTERM)
         self._keeper.signal(name, signal.SIGCONT)  # a paused process would not handle SIGTERM

@@ -1,4 +1,4 @@
-"""Shows a rollout as a live table on a terminal, and as one line per change elsewhere.
+"""Shows a rollout as a live table on a terminal. If the output is not a terminal, prints a line for each change.
 
 It reads only the NodeWright object (CON-5), so it shows what any API client sees.
 """
@@ -30,7 +30,7 @@ _STYLES: Final = {
 
 
 class RolloutView:
-    """A context manager that takes over the terminal, if it is one, for as long as it is open."""
+    """A context manager that displays a rollout. On a terminal, it shows a live table until the `with` block ends."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
@@ -62,7 +62,7 @@ class RolloutView:
 
 
 def summary(nodewright: Mapping[str, Any]) -> str:
-    """Format the status: ``in_progress, 10/20 nodes complete; drivers apply in_progress on 5``."""
+    """Summarize the status, such as ``in_progress, 10/20 nodes complete; drivers apply in_progress on 5``."""
     status = nodewright.get("status", {})
     nodes = status.get("nodeStatus", {})
     complete = sum(1 for value in nodes.values() if value == "complete")

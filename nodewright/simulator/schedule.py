@@ -1,4 +1,4 @@
-"""A rollout on the calendar: its dates, the windows it used, closed times and each node's domain (WIN-11)."""
+"""Relates a simulated rollout to calendar dates, maintenance windows and domains (WIN-11)."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,19 +19,23 @@ History = Sequence[tuple[float, Sequence[Maintenance]]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Schedule:
-    """`start` is in seconds since the epoch, or None if no date matters. Other times count from it."""
+    """The dates of a rollout, the times when windows or freezes allowed no work, and each node's domain.
+
+    `start` is a Unix time, or None if the rollout does not depend on the date. All other times are seconds since
+    `start`.
+    """
 
     start: float | None
     zone: str
     windows: int | None
     """The number of windows in which work started; None if no policy has windows."""
     closed: tuple[tuple[Span, ...], ...]
-    """The closed times of each group of nodes that have the same policies."""
+    """The periods in which no work may start, for each group of nodes that share the same MaintenancePolicies."""
     places: Mapping[str, tuple[int, str]]
-    """By node, its index into `closed` and its domain."""
+    """For each node, the index of its group in `closed`, and its domain."""
 
     def date(self, seconds: float) -> str:
-        """Format a time of the rollout for people: `Sat 2027-03-06 22:41 Europe/Berlin`."""
+        """Format the moment `seconds` after the start as a date, such as `Sat 2027-03-06 22:41 Europe/Berlin`."""
         moment = datetime.fromtimestamp((self.start or 0) + seconds, time_zone(self.zone))
         return f"{moment:%a %Y-%m-%d %H:%M} {self.zone}"
 
@@ -56,7 +60,7 @@ class Schedule:
 def schedule_of(
     history: History, nodes: Mapping[str, Mapping[str, str]], timeline: Timeline, *, start: float | None, end: float
 ) -> Schedule | None:
-    """Return the schedule of a rollout that took `end` seconds, or None without policies and a start."""
+    """Return the schedule of a rollout that took `end` seconds. None if there is neither a policy nor a `start`."""
     policies = [each for _, in_force in history for each in in_force]
     if start is None and not policies:
         return None
@@ -88,7 +92,7 @@ def _closed(history: History, own: Sequence[Maintenance], start: float, end: flo
 
 
 def _windows_used(history: History, nodes: Mapping[str, Mapping[str, str]], timeline: Timeline, start: float) -> int:
-    """Count the distinct windows in which a node went into progress. Overlapping windows count as one."""
+    """Count the maintenance windows in which work on a node started. Overlapping windows count as one."""
     used = set()
     for name, track in (each for tracks in timeline.tracks.values() for each in tracks.items()):
         for before, saying in pairwise([Saying(0.0, "unknown"), *track.sayings]):

@@ -44,7 +44,7 @@ def health_notes(specs: Mapping[str, NodeWrightSpec]) -> tuple[str, ...]:
 
 
 def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> Mapping[str, Any]:
-    """Return the Node with every resource that a check names."""
+    """Return the Node, adding a default amount of each resource that a health check needs and the Node lacks."""
     checks = (check for spec in specs if spec.health is not None for check in spec.health.checks)
     amounts = {check.allocatable: AMOUNT for check in checks if check.allocatable}
     if not amounts:
@@ -54,7 +54,7 @@ def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> 
 
 
 class _Replies(Mapping[HookCall, HookReply]):
-    """Replies to any call: all allow, except the `Health` hooks that a rule fails on a node."""
+    """Simulated responses of hooks. Every call is allowed, except a `Health` hook that a rule fails for that node."""
 
     def __init__(self, denied: Container[tuple[str, str]]) -> None:
         self._denied = denied
@@ -72,7 +72,10 @@ class _Replies(Mapping[HookCall, HookReply]):
 
 
 class SimulatedHealth:
-    """Reports a node's health when its verification or its soak begins. `specs` are the NodeWrights in force."""
+    """Simulates what health checks read from a node, starting when the node's verification or soak begins.
+
+    `specs` has the current spec of each NodeWright, by name.
+    """
 
     def __init__(
         self, cluster: EmbeddedCluster, specs: Mapping[str, NodeWrightSpec], rules: Sequence[HealthRule]
@@ -93,15 +96,15 @@ class SimulatedHealth:
         return [rule.text for _, rules in self._rules for rule in rules.never_applied()]
 
     def added_to(self, snapshot: Snapshot) -> Snapshot:
-        """Return the snapshot with the pods and the replies of hooks that checks read."""
+        """Return the snapshot with the simulated pods and hook responses added, for the health checks to read."""
         return replace(snapshot, checked_pods=self._pods_on, hooks=_Replies(self.denied) if self.denied else None)
 
     def _pods_on(self, query: PodQuery, node: str) -> Sequence[CheckedPod] | None:
-        """Return the pod of a `pod` check on a node; None before the node has reported."""
+        """Return the simulated pod that a `pod` check finds on the node, or None if the check has not begun there."""
         return None if (pod := self._pods.get((query, node))) is None else (pod,)
 
     def observe(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
-        """React to the nodes whose reason has changed."""
+        """Grant pending approvals, and report the health of nodes that have just begun their verification or soak."""
         health, loop = self._specs[cr].health, asyncio.get_running_loop()
         if health is None:
             return
@@ -126,7 +129,10 @@ class SimulatedHealth:
                 self._later.setdefault((cr, node.name), []).append(timer)
 
     def _rule(self, cr: str, node: str, check: Check, *, soaks: bool, is_first: bool) -> HealthRule | None:
-        """Return the first rule that fails the check in this phase. Without `check=`, `unhealthy` fails the first."""
+        """Return the first rule that fails this check during the soak (`soaks`) or during verification.
+
+        An `unhealthy` or `unhealthy_in_soak` rule without `check=` applies only to the NodeWright's first check.
+        """
         steps = [
             Step(node=node, pod=node, cr=cr, package=name, version=package.version, container=check.name)
             for name, package in self._specs[cr].packages.items()

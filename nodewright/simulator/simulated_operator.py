@@ -1,4 +1,4 @@
-"""Runs the real operator on an embedded cluster, with production wiring and an observable engine."""
+"""Runs the real operator on an embedded cluster, and reports the result of each reconcile to the simulation."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
@@ -30,7 +30,7 @@ PROGRESS_SECONDS: Final = 60.0
 
 
 Played = Callable[[Snapshot], Snapshot]
-"""Adds to a snapshot what is simulated outside the API server."""
+"""A function that adds simulated data that the API server does not store, such as hook responses, to a snapshot."""
 
 
 def _as_it_is(snapshot: Snapshot) -> Snapshot:
@@ -41,7 +41,7 @@ class PassWatcher(Protocol):
     """Receives the outcomes of a NodeWright's nodes after each reconcile."""
 
     def __call__(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
-        """`outcomes` has the nodes whose outcome changed since the last reconcile; the first time, all of them."""
+        """Receive the outcomes that changed since the previous reconcile. The first call gets those of all nodes."""
 
 
 class WatchedEngine:
@@ -54,11 +54,11 @@ class WatchedEngine:
         self._seen: dict[str, dict[str, NodeOutcome]] = {}
 
     def prepare(self, snapshot: Snapshot) -> bool:
-        """Warm the engine's cache. Nothing is reported."""
+        """Fill the engine's cache, without calling the watcher."""
         return self._engine.prepare(snapshot)
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
-        """Plan, and report what changed."""
+        """Compute the plan, and pass the node outcomes that changed to the watcher."""
         plan = self._engine.plan(self._played(snapshot), now)
         seen = self._seen.setdefault(snapshot.cr.name, {})
         fresh = {name: outcome for name, outcome in plan.outcomes.items() if seen.get(name) is not outcome}

@@ -1,7 +1,8 @@
-"""Simulates workload pods: creates them, replaces evicted ones, and records which budgets held them.
+"""Simulates workload pods: creates them, replaces evicted pods, and records which budgets blocked evictions.
 
-It stands in for the ReplicaSet controller and the scheduler. A pod with a controller is recreated on the eligible node
-with the fewest of its kind, by nodeSelector and tolerations, and waits while there is none.
+This module stands in for the ReplicaSet controller and the scheduler. An evicted pod that has a controller is recreated
+on a node that its nodeSelector and tolerations allow. The node with the fewest pods of the same owner is chosen. If no
+node is eligible, the replacement waits.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ from nodewright.simulator.made_pods import Body, MadePods
 from nodewright.simulator.timeline import Timeline
 
 AGAIN_SECONDS: Final = 2.0
-"""The delay before an evicted pod is recreated, and between attempts to place it."""
+"""The delay before an evicted pod is recreated, and between attempts to find a node for it."""
 _NOT_MADE_AGAIN: Final = ("", "Node")
 _CORDON: Final = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 _HOLDS_REBOOT: Final = re.compile(r"\(PodDisruptionBudget (\S+)\).*evictSystemPods")
@@ -30,7 +31,10 @@ _BUDGET: Final = re.compile(r"The disruption budget (\S+) (?:needs|is still)")
 
 
 class SimulatedWorkloads:
-    """Call `load` before the cluster starts, then `run`. Blocked evictions are recorded in the timeline."""
+    """Runs the workload pods of a simulation, and records blocked evictions in the timeline.
+
+    Call `load` before the cluster starts, and `run` afterwards.
+    """
 
     def __init__(
         self, server: ApiServer, client: EmbeddedClient, clock: Clock, made: MadePods, timeline: Timeline
@@ -145,9 +149,10 @@ class SimulatedWorkloads:
     # --- which budgets hold --------------------------------------------------------------------------------------
 
     def _node_changed(self, change: Change[Node]) -> None:
-        """Record the budgets that hold a reboot.
+        """Record which PodDisruptionBudgets block the node's reboot.
 
-        They reject no eviction, so only the annotation shows them (SAF-12).
+        In this case the API server rejects no eviction, so the budgets are read from the Node's annotation that lists
+        the blocking pods (SAF-12).
         """
         if change.new is None:
             return

@@ -39,15 +39,21 @@ LOOK_SECONDS: Final = 5.0
 """How often the end conditions are checked, in virtual seconds."""
 OFF_BEAT_SECONDS: Final = 0.0005
 STILL_SECONDS: Final = 25 * 60.0
-"""With nothing running, the rollout is stalled after this long without a change. No backoff exceeds ten minutes."""
+"""If no stage is running, the rollout counts as stalled after this long without a change.
+
+No retry backoff exceeds ten minutes.
+"""
 HANGING_SECONDS: Final = 2 * 3600.0
-"""With a stage running, the rollout is stalled after this long without a change, plus the longest stage timeout."""
+"""If a stage is running, the rollout counts as stalled after this long without a change.
+
+The longest stage timeout is added to this time.
+"""
 NO_SUCCESS_SECONDS: Final = 24 * 3600.0
 """This long without a successful stage means that the rollout is looping."""
 PRELUDE_SECONDS: Final = 60.0
-"""The cluster comes up this long before a given start."""
+"""The simulated cluster starts this long before the time given with `--start`."""
 FUTILE_OPENINGS: Final = 3
-"""How many window openings a node may wait for while no stage succeeds on any node."""
+"""How many maintenance windows a node may wait for while no stage succeeds on any node."""
 _HELD_BY_PODS: Final = (Code.NODES_BUSY, Code.PROTECTED_PODS, Code.DRAIN_BLOCKED, Code.DRAIN_TIMEOUT)
 BOOT_SECONDS: Final = 90.0
 SETTLE_SECONDS: Final = 5.0
@@ -70,7 +76,10 @@ class Request:
     within: float | None = None
     """The time limit, in virtual seconds."""
     statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """The status of each NodeWright in the source cluster. Its batches continue, or stay stopped."""
+    """The status of each NodeWright in the real cluster, so that the simulation continues from the same batches.
+
+    A rollout that was stopped there stays stopped.
+    """
     start: float | None = None
     """When the rollout starts, in seconds since the epoch."""
 
@@ -102,7 +111,7 @@ class Listener(Protocol):
         """The manifests of a `--then` were applied."""
 
     def looked(self, at: float) -> None:
-        """Time has advanced."""
+        """Virtual time has advanced to `at`. Called every `LOOK_SECONDS`."""
 
 
 def play(request: Request, listener: Listener) -> Played:
@@ -135,7 +144,7 @@ def play(request: Request, listener: Listener) -> Played:
 
 
 def _is_cordoned(cr: str, outcome: NodeOutcome) -> bool:
-    """Whether the node has the NodeWright's cordon once its plan is applied."""
+    """Whether the NodeWright will have the node cordoned once the planned patch is applied."""
     key, plan = keys.cordon_key(cr), outcome.plan
     is_written = plan.patch is not None and key in plan.patch.annotations
     return (plan.patch.annotations if plan.patch and is_written else plan.node.metadata.annotations).get(key) == "true"
@@ -222,7 +231,7 @@ class _Simulation:
         try:
             workloads.load()
         except RefusalError as refusal:
-            raise ManifestError(f"Workload pods: the API server would reject one: {refusal}") from refusal
+            raise ManifestError(f"The API server would reject a workload object: {refusal}") from refusal
         return workloads
 
     def _load_manifests(self) -> None:
@@ -281,7 +290,10 @@ class _Simulation:
             listener.said(now, cr, node, saying)
 
     def _note_opening(self, cr: str, node: str, until: float | None) -> None:
-        """Remember when a node's window opens, unless it has opened several times without progress."""
+        """Record when the node's next maintenance window opens, so that the simulation waits for it.
+
+        Stop recording after `FUTILE_OPENINGS` windows in which no stage succeeded, so that the simulation ends.
+        """
         if until is None:
             self._openings.pop((cr, node), None)
         elif self._openings.get((cr, node)) != until - self._epoch:
@@ -291,7 +303,10 @@ class _Simulation:
                 self._openings[cr, node] = until - self._epoch
 
     def _read_compartments(self) -> None:
-        """Read the compartment counts of NodeWrights with a policy. Statuses are large, so only after a new batch."""
+        """Copy the node counts of each compartment from the NodeWrights' statuses to the timeline.
+
+        Statuses are large, so this is done only after a new batch has begun.
+        """
         timeline = self._timeline
         if self._batches_read == len(timeline.batches):
             return
@@ -341,14 +356,20 @@ class _Simulation:
                 return Ending.TIME
 
     def _awaited(self) -> Iterator[float]:
-        """Yield the times that nodes wait for: openings of windows, and the ends of pods while a pod holds a node."""
+        """Yield the times at which waiting nodes may be able to continue.
+
+        These are the times when maintenance windows open and, if a pod blocks any node, the times when pods end.
+        """
         yield from self._openings.values()
         tracks = (track for each in self._timeline.tracks.values() for track in each.values())
         if self._request.pods.ends and any(track.last.code in _HELD_BY_PODS for track in tracks):
             yield from self._request.pods.ends.values()
 
     def _skip_to(self, opening: float) -> None:
-        """Jump over closed time in which nothing happens: idle timers would cost seconds for each simulated day."""
+        """Advance the clock to shortly before `opening`, if nothing can happen until then.
+
+        Otherwise, running the idle timers would take several real seconds for each simulated day.
+        """
         now, request = self._now(), self._request
         coming = (at for at in (*(each.at for each in request.later), *request.pods.ends.values()) if at > now)
         target = min(opening, request.within or math.inf, *coming) - STILL_SECONDS

@@ -1,4 +1,4 @@
-"""Estimates a simulation's remaining real time, assuming that every stage costs about the same."""
+"""Estimates a simulation's remaining real time, assuming that every stage takes about as long to simulate."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -10,11 +10,14 @@ from nodewright.simulator.timeline import Span, Timeline
 
 TELLS_AFTER_SECONDS: Final = 3.0
 _PLAYED_AT_ITS_START: Final = 0.5
-"""The share of a stage's cost that is spent at its start, on creating the Job and its pod."""
+"""The share of the time to simulate a stage that is spent at its start, on creating the Job and its pod."""
 
 
 class TimeLeft:
-    """Compares the finished stages with those that remain on nodes that are in progress or waiting."""
+    """Estimates the real time left, from how many stages have finished and how many remain.
+
+    Only nodes that are in progress or waiting count as having stages left.
+    """
 
     def __init__(self, specs: Mapping[str, NodeWrightSpec]) -> None:
         self._stages = {name: _stages(spec) for name, spec in specs.items()}
@@ -27,7 +30,10 @@ class TimeLeft:
         self._succeeded[span.cr, span.node] += not span.failed
 
     def seconds(self, timeline: Timeline, *, spent: float) -> float | None:
-        """Return the real seconds left after `spent` seconds; None if it is too early or no stage remains."""
+        """Estimate the real seconds left, given that `spent` real seconds have passed.
+
+        Return None if it is too early to estimate, or if no stage remains.
+        """
         begun = ahead = 0.0
         for cr, tracks in timeline.tracks.items():
             for node, track in tracks.items():
@@ -43,6 +49,10 @@ _TO_BE_PLAYED: Final = (Status.IN_PROGRESS, Status.WAITING)
 
 
 def _stages(spec: NodeWrightSpec) -> int:
-    """Count a fresh node's stages: apply and config each, one merged interrupt, and post-interrupts (LIF-5)."""
+    """Count the stages that run on a node that has no packages yet (LIF-5).
+
+    Each package has an apply and a config stage. Packages with an interrupt share one interrupt stage, and each has a
+    post-interrupt stage.
+    """
     interrupted = sum(package.interrupt is not None for package in spec.packages.values())
     return 2 * len(spec.packages) + interrupted + bool(interrupted)

@@ -1,7 +1,7 @@
 """Records a simulated rollout: stages on nodes, each node's Status and Reason, and batches.
 
-It is fed by the kubelets' ledger (what ran) and by the operator's reconciles (why a node waits). Times are virtual
-seconds since the start.
+The simulated kubelets report what ran, through their `Ledger`. The operator's reconciles report why a node waits. Times
+are virtual seconds since the start.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -17,7 +17,10 @@ COMPLETE = "complete"
 
 @dataclass(slots=True)
 class Span:
-    """One attempt at a stage, from its first container's start to its last one's end. `end` is None while it runs."""
+    """One attempt at a stage, from the start of its first container to the end of its last.
+
+    `end` is None while the attempt runs.
+    """
 
     cr: str
     node: str
@@ -31,7 +34,7 @@ class Span:
     """Empty while it runs, then `succeeded` or the ledger's outcome for the container that failed."""
     containers: int = 0
     omitted: int = 0
-    """Earlier failed attempts of the same Job that have no span because their pods were deleted."""
+    """How many earlier attempts of the same Job failed but have no `Span`, because their pods were deleted."""
 
     @property
     def failed(self) -> bool:
@@ -41,7 +44,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Saying:
-    """A node's Status for a NodeWright from `at` on, and the Reason that holds it, if any."""
+    """A node's status under one NodeWright from the time `at` onwards, and the reason why the node waits, if any."""
 
     at: float
     status: str
@@ -60,7 +63,7 @@ class Track:
     compartment: str = ""
     rollout: int = 1
     cordons: list[tuple[float, float | None]] = field(default_factory=list)
-    """The start and end of each time under the NodeWright's cordon. The end is None while it lasts."""
+    """The start and end of each period in which the NodeWright had the node cordoned. An ongoing period has no end."""
 
     @property
     def last(self) -> Saying:
@@ -69,7 +72,7 @@ class Track:
 
     @property
     def complete(self) -> bool:
-        """Whether its Status is complete."""
+        """Whether the node's latest status is complete."""
         return self.last.status == COMPLETE
 
 
@@ -102,14 +105,17 @@ class Timeline:
     """Records a rollout. `now` returns virtual seconds since the start; `changed_at` is the time of the last change."""
 
     def __init__(self, now: Callable[[], float], *, epoch: float) -> None:
-        """`epoch` is the Unix time of the start, which the ledger's times count from."""
+        """`epoch` is the Unix time at which the rollout starts. It is subtracted from the times of ledger entries."""
         self._now = now
         self._epoch = epoch
         self._pods: dict[str, Span] = {}
         self.tracks: dict[str, dict[str, Track]] = {}
-        """By CR and node."""
+        """The history of each node, by NodeWright name and then by node name."""
         self.compartments: dict[str, dict[str, tuple[int, int]]] = {}
-        """By NodeWright and compartment, the matched and complete nodes in the status when the last batch began."""
+        """The numbers of matched and of complete nodes, by NodeWright and compartment.
+
+        They are read from the status whenever a batch begins.
+        """
         self.batches: list[Batch] = []
         self.holds: list[Hold] = []
         self.edits: list[tuple[float, str]] = []
@@ -137,7 +143,7 @@ class Timeline:
     # --- reports from kubelets -------------------------------------------------------------------------------------
 
     def ran(self, entry: Entry) -> Span | None:
-        """Record a ledger entry. Returns the span if it ends an attempt."""
+        """Record an event from a simulated kubelet. If the event ends an attempt, return the attempt's `Span`."""
         at = entry.time - self._epoch
         if entry.event is Event.REBOOT:
             self.reboots.append((at, entry.node))
@@ -179,12 +185,16 @@ class Timeline:
     # --- reports from the operator ---------------------------------------------------------------------------------
 
     def track(self, cr: str, node: str) -> Track:
-        """Return the node's track, creating it if necessary."""
+        """Return the node's `Track` under the NodeWright `cr`, creating it if necessary."""
         tracks = self.tracks.setdefault(cr, {})
         return tracks.get(node) or tracks.setdefault(node, Track())
 
     def said(self, cr: str, node: str, *, status: str, code: str, text: str, release: str) -> Saying | None:
-        """Record and return a new Status or Reason code. If only the text changed, update it and return None."""
+        """Record a node's status and reason.
+
+        If the status or the reason code changed, return the new `Saying`. Otherwise update the text of the latest
+        `Saying` and return None.
+        """
         track = self.track(cr, node)
         last = track.sayings[-1] if track.sayings else None
         if last is not None and (last.status, last.code) == (status, code):
@@ -212,7 +222,7 @@ class Timeline:
         return new
 
     def cordoned(self, cr: str, node: str, *, is_cordoned: bool) -> None:
-        """Record whether the node now has the NodeWright's cordon."""
+        """Record whether the NodeWright now has the node cordoned."""
         cordons = self.track(cr, node).cordons
         is_open = bool(cordons) and cordons[-1][1] is None
         if is_cordoned and not is_open:
@@ -221,7 +231,7 @@ class Timeline:
             cordons[-1] = (cordons[-1][0], self._now())
 
     def forget(self, cr: str, node: str) -> None:
-        """Drop the track of a deselected node, unless a stage ran on it."""
+        """Drop the history of a node that the NodeWright no longer selects, unless a stage ran on the node."""
         track = self.tracks.get(cr, {}).get(node)
         if track is not None and not track.spans:
             del self.tracks[cr][node]
@@ -250,7 +260,7 @@ class Timeline:
     # --- reading ---------------------------------------------------------------------------------------------------
 
     def spans(self, cr: str) -> Iterator[Span]:
-        """Yield all attempts of a NodeWright."""
+        """Yield every attempt at a stage of the NodeWright, on all its nodes."""
         for track in self.tracks.get(cr, {}).values():
             yield from track.spans
 
@@ -264,7 +274,10 @@ class Timeline:
 
 
 class TimelineLedger(Ledger):
-    """A ledger that forwards entries to a timeline instead of storing them. `ended` gets each finished attempt."""
+    """A `Ledger` that forwards the kubelets' events to a timeline instead of storing them.
+
+    `ended` is called with each attempt that finishes.
+    """
 
     def __init__(self, timeline: Timeline, ended: Callable[[Span], None]) -> None:
         super().__init__()
@@ -272,7 +285,7 @@ class TimelineLedger(Ledger):
         self._ended = ended
 
     def record(self, entry: Entry) -> None:
-        """Forward the entry."""
+        """Pass the entry to the timeline, and call `ended` if the entry finishes an attempt."""
         span = self._timeline.ran(entry)
         if span is not None:
             self._ended(span)

@@ -21,15 +21,19 @@ LOOK_AGAIN_SECONDS: Final = 2.0
 
 
 def render(outcome: Outcome, timeline: Timeline, *, title: str, began: str = "", seen: str = "") -> str:
-    """Return the page.
+    """Return the report as HTML.
 
-    For a real rollout, `began` is the origin of its times and `seen` when it was read (RFC 3339).
+    For a real rollout, `began` is when the rollout started, and `seen` is when its state was read from the cluster.
+    Both are RFC 3339 times.
     """
     return page_of(blob_of(outcome, timeline, title=title, began=began, seen=seen))
 
 
 def page_of(data: Mapping[str, Any], *, live: bool = False) -> str:
-    """Return the page for the result of `blob_of`. A `live` page polls the relative URL `data`."""
+    """Return the HTML page that draws `data`, which comes from `blob_of`.
+
+    A `live` page keeps itself up to date by polling the relative URL "data".
+    """
     title = str(data["title"])
     parts = files(__name__)
     names = ("page.html", "page.css", "page.js", "live.js")
@@ -91,7 +95,7 @@ def _schedule(outcome: Outcome) -> dict[str, Any] | None:
 
 
 class _Table:
-    """Numbers each distinct reason, because most nodes wait for the same one."""
+    """A table of the distinct reasons why nodes wait. Nodes refer to a reason by its index, to save space."""
 
     def __init__(self) -> None:
         self.rows: list[tuple[str, str, str]] = []
@@ -146,7 +150,11 @@ def _node(
     reasons: _Table,
     end: float,
 ) -> list[Any]:
-    """Return a node's row: name, batch, compartment, spans, status changes, and omitted attempts by span index."""
+    """Return the list that describes a node to `page.js`.
+
+    It has the node's name, batch, compartment, attempts and status changes. If any attempt has a `Span.omitted` count,
+    a last item maps the index of each such attempt to its count.
+    """
     spans = [
         [
             order[span.package, span.version],
