@@ -68,7 +68,7 @@ def test_a_file_that_is_a_mount_point_is_overwritten(rig: Rig, directory: str) -
 @pytest.mark.parametrize(
     ("file", "mount", "error"),
     [
-        ("usr/new", "usr", "/usr/new cannot be written, because /usr is mounted read-only on the host; ship"),
+        ("usr/new", "usr", "/usr/new cannot be written, because /usr is mounted read-only on the host; move"),
         ("usr/old", "usr", "/usr/old cannot be written, because /usr is mounted read-only"),
         ("usr/dir/new", "usr", "/usr/dir cannot be written, because /usr is mounted read-only"),
         ("usr/old", "usr/old", "because /usr/old is mounted read-only"),
