@@ -88,11 +88,14 @@ def _stay(cluster: Cluster, processes: Processes, running: list[str], console: C
     """Print how to reach the cluster, then wait for Ctrl-C."""
     lines = [
         "",
-        "In another terminal:",
+        "To use the cluster, paste these three lines into another terminal:",
         "",
         f"  export KUBECONFIG={cluster.admin_kubeconfig}",
         f"  export PATH={Path(sys.executable).parent}:$PATH",
         f"  alias kubectl={cluster.kubectl_program}",
+        "",
+        "Optional: to try the sample rollout, run these commands one at a time. Skip them if you follow the tutorial.",
+        "",
         f"  kubectl apply --server-side -f {SAMPLE}",
         "  kubectl nodewright watch demo",
         "  kubectl nodewright explain demo",
