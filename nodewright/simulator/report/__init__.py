@@ -14,6 +14,7 @@ import msgspec
 
 from nodewright.simulator.outcome import CrOutcome, Outcome, of_any_node
 from nodewright.simulator.timeline import Timeline, Track
+from nodewright.simulator.unused_rules import unused_rule_note
 
 FORMAT: Final = 1
 LOOK_AGAIN_SECONDS: Final = 2.0
@@ -69,7 +70,7 @@ def blob_of(outcome: Outcome, timeline: Timeline, *, title: str, began: str = ""
         "notes": [
             *outcome.notes,
             *(f"{cr.name}: {text}" for cr in outcome.crs for text in cr.cost.advice),
-            *(f"--fail {rule} matched nothing" for rule in outcome.unused_rules),
+            *map(unused_rule_note, outcome.unused_rules),
         ],
         "crs": [_cr(cr, timeline.tracks.get(cr.name, {}), outcome, reasons) for cr in outcome.crs],
         "reasons": reasons.rows,

@@ -1,0 +1,24 @@
+"""Tells the user about a `--fail` rule that matched nothing."""
+
+import re
+from typing import Final
+
+from controller_runtime.testing.rules import parse_rule
+from nodewright.simulator.durations import PULL, STAGES
+from nodewright.simulator.health_rules import parse_health_rule
+
+_STAGES: Final = (*STAGES, PULL)
+
+
+def unused_rule_note(text: str) -> str:
+    """Return the note for the valid rule `text`. If the rule's stage does not exist, the note lists the stages."""
+    stage = None if parse_health_rule(text) else parse_rule(text).stage
+    if stage is None or _matches_a_stage(stage):
+        return f"--fail {text} matched nothing; check the names in the rule"
+    return f"--fail {text} matched nothing: there is no stage {stage!r}; the stages are {', '.join(_STAGES)}"
+
+
+def _matches_a_stage(pattern: str) -> bool:
+    if pattern.startswith("~"):
+        return any(re.fullmatch(pattern[1:], stage) for stage in _STAGES)
+    return pattern in _STAGES
