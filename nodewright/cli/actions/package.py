@@ -50,7 +50,9 @@ async def show_status(session: Session, package: str, name: str, wanted: Sequenc
         if not entries and package in cr.spec.packages:
             malformed = f"malformed: {state.message}" if isinstance(state, Malformed) else None
             item = {"node": node.name, "package": package, "version": None, "stage": None, "state": malformed}
-            row = (node.name, package, None, None, malformed, None, None, None, None)
+            uninstall = cr.spec.packages[package].uninstall
+            shown = malformed or ("uninstalled" if uninstall.enabled and uninstall.apply else None)
+            row = (node.name, package, None, None, shown, None, None, None, None)
             table.add(row, item | {"restarts": 0}, f"node/{node.name}")
     session.printer.table(table, empty=f"NodeWright {name} selects no node")
     return 0

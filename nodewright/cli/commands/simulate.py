@@ -1,8 +1,9 @@
 """`simulate`: simulates the rollout of manifests without a cluster (CLI-13)."""
 
 from enum import StrEnum
+from itertools import pairwise
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -156,6 +157,21 @@ def simulate(
     raise typer.Exit(command.run(options))
 
 
+class _SimulateCommand(OfflineCommand):
+    """Suggests `--report` to a user who passes an HTML file to `-o`."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Reject `-o FILE.html`, then parse the arguments."""
+        for before, word in pairwise(["", *args]):
+            if word.endswith(".html") and (before in ("-o", "--output") or word.startswith(("-o", "--output="))):
+                raise typer.BadParameter(
+                    "expected a format, not a file; to write an HTML report, use --report OUT.html",
+                    ctx=ctx,
+                    param_hint="'--output' / '-o'",
+                )
+        return super().parse_args(ctx, args)
+
+
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(cls=OfflineCommand)(simulate)
+    app.command(cls=_SimulateCommand)(simulate)

@@ -39,7 +39,6 @@ _NORMAL: Final = (Code.RUNNING, Code.BATCH_FULL, Code.EVALUATION, DUE)
 """Reasons of a rollout that is going well. They are listed after the others."""
 _REASONS_SHOWN: Final = 3
 _NODES_SHOWN: Final = 3
-_DEFAULT_COMPARTMENT: Final = "__default__"
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +146,7 @@ def _print_budgets(printer: Printer, rollouts: Sequence[_Rollout]) -> None:
     for rollout in (each for each in rollouts if not each.view.done):
         for name, each in sorted(rollout.view.status.compartment_statuses.items()):
             batch = "STOPPED" if each.batch_state.should_stop else each.batch_state.current_batch
-            where = (rollout.view.name, rollout.policy, "default" if name == _DEFAULT_COMPARTMENT else name)
+            where = (rollout.view.name, rollout.policy, name)
             table.add((*where, batch, f"{each.completed}/{each.matched}", each.in_progress, each.ceiling), {}, "")
     if table.rows:
         printer.line("")

@@ -360,7 +360,7 @@ def cost_lines(cr: CrOutcome) -> list[str]:
     cost = cr.cost
     if not cost.ideal:
         return []
-    down = "Out of service: no node was cordoned."
+    down = "No node was cordoned."
     if cost.most_out_of_service:
         hours, most = cost.out_of_service / 3600, counted(cost.most_out_of_service, "node")
         down = f"Out of service: {hours:.2f} node-hours, at most {most} at the same time."

@@ -39,7 +39,7 @@ def test_status_lists_rollouts_in_priority_order_with_budgets_and_reasons(fleet)
         ["first", "complete", "1/1"],
         ["demo", "paused", "0/1"],
     ]
-    assert budgets.splitlines()[1].split() == ["demo", "<none>", "default", "1", "0/1", "0", "2"]
+    assert budgets.splitlines()[1].split() == ["demo", "<none>", "__default__", "1", "0/1", "0", "2"]
     assert reasons.startswith("demo:\n  Paused (a): ")
     assert reasons.endswith("kubectl nodewright explain demo\n")
     assert (done.code, done.err, fleet.writes) == (0, "", [])

@@ -63,6 +63,18 @@ def test_status_shows_uninstall_interrupts_too(demo: World) -> None:
     assert [cell.strip() for cell in row][3:] == ["uninstall-interrupt", "erroring", "2"]
 
 
+def test_status_says_uninstalled_in_the_table_only(world: World) -> None:
+    """CLI-6"""
+    world.cr(packages={"tuning": REBOOT | {"uninstall": {"enabled": True, "apply": True}}})
+    world.node("gpu-0")
+    world.node("gpu-1", nodeState_demo=state_text(entry(stage="uninstall", state="in_progress")))
+    world.node("gpu-2", nodeState_demo="{")
+    gone, going, malformed = (row[4].strip() for row in world.run("package status tuning").rows)
+    assert (gone, going) == ("uninstalled", "in_progress")
+    assert malformed.startswith("malformed")
+    assert world.run("package status tuning -o json").json[0]["state"] is None
+
+
 def test_wide_adds_image_sha_and_the_job_of_that_run(demo: World) -> None:
     """CLI-6"""
     demo.load(job("old", "gpu-1", "interrupt", "r1"))

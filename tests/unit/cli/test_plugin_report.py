@@ -135,7 +135,7 @@ def test_the_file_is_named_after_the_nodewright_and_nothing_is_written_to_the_cl
     done = rollout.run(f"report {CR}")
     where, out_of_service, ideal = done.err.splitlines()
     assert (done.code, done.out, where) == (0, "", "The report is in demo.html.")
-    assert out_of_service == "Out of service: no node was cordoned."  # WRK-10
+    assert out_of_service == "No node was cordoned."  # WRK-10
     assert ideal.startswith("Ideal duration for its budget: ")
     assert (tmp_path / "demo.html").read_text().startswith("<!doctype html>")
     assert rollout.writes == []

@@ -354,3 +354,10 @@ def test_nodes_that_powershell_wrote_into_a_file_are_read(manifest: str, tmp_pat
     node = {"kind": "Node", "metadata": {"name": "one", "labels": {"pool": "gpu"}}}
     file.write_text(json.dumps(node), encoding=encoding)
     assert result(manifest, "--nodes-from", str(file))["nodes"] == 1
+
+
+@pytest.mark.parametrize("flag", ["-o out.html", "-oout.html", "--output=out.html"])
+def test_an_html_file_as_the_output_format_suggests_report(manifest: str, flag: str) -> None:
+    done = simulate(manifest, *flag.split())
+    assert done.returncode == 2
+    assert "use --report OUT.html" in done.stderr
