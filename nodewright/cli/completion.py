@@ -42,7 +42,7 @@ def main() -> None:
 
 
 def answer_kubectl(words: Sequence[str]) -> int:
-    """Print the candidates for the last word. It never fails, since a shell cannot use an error."""
+    """Print the completions for the last word. Errors are ignored, because a shell cannot use them."""
     *before, last = words or [""]
     candidates, directive = complete(before, last)
     for value, told in candidates:

@@ -1,4 +1,7 @@
-"""kubectl's global flags that choose the cluster, the user and the TLS settings (CLI-1a). Imports typer only."""
+"""kubectl's global flags that choose the cluster, the user and the TLS settings (CLI-1a).
+
+This module imports no library but typer, so that the program starts quickly.
+"""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -8,7 +11,7 @@ import typer
 
 
 class ConnectionFlag(NamedTuple):
-    """A flag and the field of the transport's `Overrides` that it sets. A flag without `metavar` takes no value."""
+    """A kubectl flag, and which field of `Overrides` it sets. A flag without `metavar` takes no value."""
 
     names: tuple[str, ...]
     field: str

@@ -1,6 +1,7 @@
 """The flags that every command takes, before or after its name, as in kubectl (CLI-1).
 
-`PluginGroup` and `PluginCommand` declare them, and a command reads them with `flags_of(context)`. Imports typer only.
+`PluginGroup` and `PluginCommand` declare the flags, and a command reads them with `flags_of(context)`. This module
+imports no library but typer, so that the program starts quickly.
 """
 
 import copy
@@ -66,7 +67,7 @@ class Flags:
     """Whether a credential plugin may use the terminal."""
 
     def take(self, flag: ConnectionFlag, value: Any) -> None:
-        """Store a connection flag. A repeatable flag keeps the values given before the command's name."""
+        """Store the value of a connection flag. For a repeatable flag, add to the values that are already stored."""
         if value and flag.field:
             converted = field_value(flag, value)
             self.connection[flag.field] = self.connection.get(flag.field, ()) + converted if flag.repeats else converted
@@ -78,14 +79,14 @@ class Flags:
 
 
 def flags_of(context: typer.Context) -> Flags:
-    """Return the flags of this command line. All its commands share one object."""
+    """Return the common flags. A command and its parent groups share the same `Flags` object."""
     found = context.meta.setdefault(_KEY, Flags())
     assert isinstance(found, Flags)
     return found
 
 
 def format_of(context: typer.Context, own: StrEnum | None) -> str:
-    """Return an offline command's output format. The table formats all mean `text`."""
+    """Return the output format of a command that needs no cluster. `table`, `wide` and `name` become `text`."""
     said = (own or flags_of(context).output).value
     return "text" if said in (Output.TABLE, Output.WIDE, Output.NAME) else said
 
@@ -199,7 +200,7 @@ def _declared(
         ),
     ] = False,
 ) -> None:
-    """Never called: it declares the flags."""
+    """Declare the common flags. Typer only reads this function's signature, and never calls it."""
 
 
 def _parameters(function: Callable[..., None]) -> list[Any]:
@@ -214,7 +215,7 @@ def _connection_option(flag: ConnectionFlag) -> Any:
         return value
 
     def declared(value: Any = None if flag.metavar else False) -> None:
-        """Never called: it declares the flag."""
+        """Declare one flag. Typer only reads this function's signature, and never calls it."""
 
     option = typer.Option(*flag.names, metavar=flag.metavar or None, help=flag.help, callback=take, expose_value=False)
     kind = list[str] if flag.repeats else str if flag.metavar else bool
@@ -306,7 +307,10 @@ class OwnCommand(TyperCommand):
 
 
 class OfflineCommand(OwnCommand):
-    """A command that needs no cluster. It accepts the common flags, since an alias may always pass `--context`."""
+    """A command that needs no cluster.
+
+    It still accepts the common flags, because a user's shell alias may add `--context` to every command.
+    """
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         own = list(options.get("params") or ())

@@ -1,7 +1,8 @@
 """`nodewright lint`: checks manifests against the schema and the admission rules, without a cluster (CLI-9).
 
-It checks every file and object, even after an error, and exits with 1 if there are errors. Checks that need the cluster
-(a policy outside the files, entries on nodes) are skipped. Imported only when the command runs.
+It checks every file and object, even after an error, and exits with 1 if there are errors. It skips the rules that need
+a cluster, such as those about node state or about a policy that is not in the files. This module is imported only when
+the command runs.
 """
 
 import json
@@ -30,7 +31,7 @@ _GITHUB: Final = {"error": "error", "warning": "warning", "note": "notice"}
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One finding at a place in a file. `line` is 0 for the whole file."""
+    """An error, warning or note, with its position in a file. `line` is 0 if it concerns the whole file."""
 
     file: str
     line: int
@@ -131,7 +132,11 @@ def _in_document(document: Document, seen: dict[tuple[str, str], str]) -> Iterat
 
 
 def _warnings(document: Document) -> list[Fault]:
-    """Return the warnings. For a malformed spec only the metadata is checked, since dropped fields may matter."""
+    """Return the admission warnings for an object.
+
+    If the spec is malformed, only the metadata is checked. Parsing drops invalid fields, so warnings about the spec
+    could be wrong.
+    """
     if document.kind == keys.MAINTENANCE_POLICY_KIND:
         maintenance = read_maintenance(document.name, document.fields.get("spec")).spec
         return [] if maintenance is None else maintenance_warnings(maintenance)

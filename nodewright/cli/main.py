@@ -59,9 +59,9 @@ def operator(
 
 
 def _safe_path() -> list[str]:
-    """Return `-P`, so that a file such as `logging.py` in the working directory cannot shadow a module.
+    """Return Python's `-P` flag, so that a file such as `logging.py` in the working directory cannot shadow a module.
 
-    Return no flag if NodeWright itself was imported from there, as in a checkout that is not installed.
+    Return no flag if NodeWright itself was imported from the working directory, as in a checkout that is not installed.
     """
     try:
         here = Path.cwd().resolve()

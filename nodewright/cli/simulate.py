@@ -164,7 +164,7 @@ def _check(options: Options) -> None:
         str(options.nodes_from),
         str(options.pods_from),
     ].count("-") > 1:
-        raise UsageError("standard input can be read only once; use - for one input and files for the others")
+        raise UsageError("standard input can be read only once; pass - for only one input, and files for the others")
     if options.within_hours is not None and not 0 < options.within_hours < math.inf:
         raise UsageError("--within-hours must be a number above 0")
     if options.report is not None:
@@ -250,7 +250,7 @@ def _with_policies(options: Options, nodes: MadeNodes, manifests: Manifests) -> 
 
 
 def _statuses(manifests: Manifests) -> dict[str, Mapping[str, Any]]:
-    """Return the statuses in exported manifests. They describe the nodes of the exporting cluster."""
+    """Return the `status` of each NodeWright whose manifest has one, as after `kubectl get -o yaml`."""
     found = ((each, each.fields.get("status")) for each in manifests.documents if each.kind == keys.NODEWRIGHT_KIND)
     return {document.name: status for document, status in found if isinstance(status, Mapping)}
 

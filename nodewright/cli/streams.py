@@ -9,7 +9,7 @@ from nodewright.cli.failure import FAILED, INTERRUPTED
 
 
 def run(program: Callable[[], None]) -> None:
-    """Run a program and flush its output. Exits the process if that fails or is interrupted."""
+    """Run a program and flush its output. Exit the process if the output cannot be written, or on Ctrl-C."""
     _prepare()
     try:
         try:

@@ -18,7 +18,7 @@ from nodewright.words import counted, shortened
 
 
 async def approve(session: Session, name: str, *, yes: bool) -> int:
-    """Write the approval that the rollout is waiting for."""
+    """Approve the batch that the rollout is waiting on, by annotating the NodeWright."""
     cr = await _with_health(session, name)
     record, _ = await _record(session, name)
     if record is None or not record.approval:
@@ -33,7 +33,10 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
 
 
 async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
-    """Send failed nodes back to `verifying`. They keep their original baseline."""
+    """Send failed nodes back to `verifying`.
+
+    Checks still compare each node with its baseline, the values that were measured before the node was changed.
+    """
 
     def verified(state: NodeHealth) -> NodeHealth | None:
         return state.entering(Phase.VERIFYING) if state.phase is Phase.FAILED else None
@@ -43,7 +46,7 @@ async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool
 
 
 async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
-    """Set `passed` on nodes that are verifying, soaking or failed."""
+    """Set the health phase to `passed` on nodes that are verifying, soaking or failed."""
 
     def passed(state: NodeHealth) -> NodeHealth | None:
         return state.entering(Phase.PASSED) if state.is_checked or state.phase is Phase.FAILED else None
@@ -54,7 +57,11 @@ async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: boo
 
 
 async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Change | None, str]:
-    """For a halted rollout, return the change that forgives deleted or unselected nodes, and a note to print."""
+    """Return the change that resumes a halted rollout, and a note to print if the rollout will stay halted.
+
+    After the change, failed nodes that were deleted or are no longer selected do not count against `maxFailed`. The
+    change is None if the rollout is not halted.
+    """
     name, spec = cr.metadata.name, known(cr).spec
     if spec.health is None:
         return None, ""
@@ -71,7 +78,7 @@ async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Ch
         )
     values = {keys.RESUMED: f"{record.revision}/{record.failures}", keys.RESUMED_AT: datetime.now(UTC).isoformat()}
     gone = len(record.failed) - len(failed)
-    done = f"{'still halted' if note else 'resumed'}; {counted(gone, 'deleted or unselected node')} forgiven"
+    done = f"{'still halted' if note else 'resumed'}; {counted(gone, 'deleted or unselected node')} no longer counted"
     return changes.of_annotations(cr, values, done), note
 
 

@@ -23,7 +23,7 @@ _skyhook = msgspec.json.Decoder(LegacyObject)
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """One of the four commands: its annotation, whether it sets it, its messages, and its confirmation prompt."""
+    """Describes one of the four commands: the annotation that it sets or removes, and the texts that it prints."""
 
     key: str
     is_set: bool
@@ -46,7 +46,7 @@ ORDERS: Final[Mapping[str, Order]] = {
         is_set=True,
         done="disabled",
         question="Disable NodeWright {}?",
-        effect="no new work starts, and later NodeWrights continue without it",
+        effect="no new work starts, and other NodeWrights no longer wait for this one",
     ),
     "enable": Order(keys.DISABLE, is_set=False, done="enabled"),
 }
@@ -97,9 +97,10 @@ async def reject_if_mirrored(session: Session, cr: NodeWrightObject) -> None:
 
 
 async def _is_followed(session: Session, name: str) -> bool:
-    """Whether a mirror's Skyhook exists and is valid for mirroring (MIG-1, MIG-1a).
+    """Whether the operator keeps this NodeWright in sync with a Skyhook, which must exist and be valid (MIG-1, MIG-1a).
 
-    Returns False if the user cannot read Skyhooks. An event on the NodeWright then reports that the edit was undone.
+    Returns False if the user cannot read Skyhooks. If the operator then undoes the user's edit, it reports that in an
+    event on the NodeWright.
     """
     try:
         skyhook = _skyhook.decode(await session.client.get(SKYHOOK, name, timeout=TIMEOUT))

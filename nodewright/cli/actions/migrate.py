@@ -1,6 +1,6 @@
-"""The `migrate` commands.
+"""The `migrate` commands, which inspect a migration from Skyhooks to NodeWrights.
 
-They show the operator's decisions for the current state, and write nothing (MIG-1 to MIG-5).
+They show what the operator would do with the cluster as it is now, and write nothing (MIG-1 to MIG-5).
 """
 
 import json
@@ -47,7 +47,7 @@ class _Found:
 
 
 async def check(session: Session) -> int:
-    """Show what the takeover would do to each object and node. Returns 1 if anything would be held or rejected."""
+    """Show what the migration would do to each legacy object and node. Return 1 if anything would block it."""
     found = await _look(session)
     table, obstacles = Table(_CHECK), 0
     to_come: set[str] = set()
@@ -89,7 +89,10 @@ async def check(session: Session) -> int:
 
 
 async def _at_work(session: Session, crs: Collection[str], nodes: Sequence[Node]) -> dict[str, writes.OldPod]:
-    """Return the old operator's pods that a takeover would wait for; none, with a note, if pods cannot be listed."""
+    """Return the old operator's pods that must finish before their nodes can be migrated.
+
+    If the user cannot list pods, print a note and return no pods.
+    """
     try:
         return await writes.old_pods_at_work(session.client, crs, nodes) if crs else {}
     except Forbidden as error:
@@ -98,7 +101,7 @@ async def _at_work(session: Session, crs: Collection[str], nodes: Sequence[Node]
 
 
 def _left_cordoned(node: Node, taken: Collection[str]) -> Iterator[str]:
-    """Yield why a node stays cordoned: the old operator cordoned it for a Skyhook that is not taken over."""
+    """Yield a message for each cordon that the old operator set for a Skyhook that will not be migrated."""
     for key in sorted(node.metadata.annotations) if node.spec.unschedulable else ():
         cr = key.removeprefix(_OLD_CORDON)
         if key.startswith(_OLD_CORDON) and cr not in taken:
@@ -141,7 +144,7 @@ def _told(kind: str, source: LegacyObject, outcome: mirror.Outcome, *, there: bo
             return (
                 "let-go",
                 f"is being deleted: the old finalizer is removed, and no {new} is created. "
-                "Let the old operator finish first, or its packages stay installed and its nodes stay cordoned",
+                "Let the old operator finish the deletion first, or packages stay installed and nodes stay cordoned",
             )
         case mirror.Create():
             return "mirror", f"{new} {source.name} is created"
@@ -150,7 +153,7 @@ def _told(kind: str, source: LegacyObject, outcome: mirror.Outcome, *, there: bo
         case mirror.Waits():
             return "mirror", f"{new} {source.name} is created after DeploymentPolicy {outcome.policy}"
         case mirror.Foreign():
-            return "blocked", f"{new} {source.name} already exists and is not a mirror of it; rename one of them"
+            return "blocked", f"{new} {source.name} already exists and is not a mirror of this object; rename one"
         case mirror.Refused():
             return "refused", ". ".join(filter(None, (str(outcome), mirror.under_another_name(kind, source.name))))
 
@@ -185,7 +188,7 @@ async def status(session: Session) -> int:
 
 
 async def rollback_check(session: Session) -> int:
-    """Show whether the old operator could resume on each mirrored NodeWright's nodes. Returns 1 if not."""
+    """Show whether each migrated NodeWright can be rolled back to the old operator. Return 1 if any cannot."""
     found = await _look(session)
     table, skyhooks, impossible = Table(_ROLLBACK), {each.name for each in found.skyhooks}, 0
     for each in found.mirrors:
@@ -208,7 +211,7 @@ async def rollback_check(session: Session) -> int:
             "no" if why else "yes",
             f"{len(whole)}/{len(ours)}",
             len(changed),
-            why or "the old keys are intact",
+            why or "the old annotations are intact",
         )
         table.add(row, item, f"{keys.NODEWRIGHT_PLURAL}.{keys.GROUP}/{name}")
     session.printer.table(table, empty="no NodeWright is the mirror of a Skyhook, so there is nothing to roll back")
@@ -221,7 +224,7 @@ def _why_not(name: str, there: bool, ours: Sequence[Node], whole: Sequence[Node]
     if len(whole) < len(ours):
         lost = next(node.name for node in ours if not has_copies(node, [name]))
         return (
-            f"the old keys are missing on {counted(len(ours) - len(whole), 'node')} (node {lost}): "
+            f"the old annotations are missing on {counted(len(ours) - len(whole), 'node')} (node {lost}): "
             "the old operator would run everything there again"
         )
     if changed:
@@ -239,7 +242,7 @@ def _kept_back(cr: str, nodes: Sequence[Node]) -> str:
     if cordoned:
         return (
             f"NodeWright has cordoned {counted(len(cordoned), 'node')} (node {cordoned[0]}) that the old operator "
-            "would not uncordon; let NodeWright finish there, or stop it and uncordon manually"
+            "would not uncordon; let the rollout finish there, or stop the new operator and uncordon manually"
         )
     tainted = [
         node.name
@@ -250,7 +253,8 @@ def _kept_back(cr: str, nodes: Sequence[Node]) -> str:
     if tainted:
         return (
             f"NodeWright's runtime-required taint is on {counted(len(tainted), 'node')} (node {tainted[0]}), and the "
-            "old operator would not remove it; let NodeWright finish there, or stop it and remove the taint manually"
+            "old operator would not remove it; let the rollout finish there, "
+            "or stop the new operator and remove the taint manually"
         )
     return ""
 
@@ -261,7 +265,7 @@ def _is_only_ours(node: Node, key: str) -> bool:
 
 
 def _moved_on(node: Node, cr: str) -> bool:
-    """Whether the node has packages, stages or states that the old operator's record lacks."""
+    """Whether the node state now differs from the old operator's copy in a package, stage or state."""
     key = keys.node_state_key(cr)
     ours, theirs = node.metadata.annotations.get(key), node.metadata.annotations.get(legacy.old_key(key))
     return bool(_progress(ours) != _progress(theirs and with_whole_versions(theirs)))
@@ -276,7 +280,10 @@ def _progress(text: str | None) -> Any:
 
 
 def _is_begun(entry: Mapping[str, Any]) -> bool:
-    """Whether this operator started the stage and it is unfinished. Its Job outlives the operator (LIF-12a)."""
+    """Whether this operator has started the entry's stage, and the stage has not finished.
+
+    The stage's Job would keep running after this operator is stopped for a rollback (LIF-12a).
+    """
     return bool(entry.get("run")) and entry.get("state") != "complete"
 
 

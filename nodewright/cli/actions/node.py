@@ -80,7 +80,7 @@ async def show_status(session: Session, wanted: Sequence[str], name: str | None,
 
 
 def _seen_by(node: Node, crs: Sequence[Known], *, only: str | None) -> list[OnNode]:
-    """Return the NodeWrights that select the node or have keys on it, including deleted ones."""
+    """Return the NodeWrights that select the node or have annotations on it, even if they have been deleted."""
     found = {cr.name: OnNode(node, cr.name, cr.spec) for cr in crs if cr.selects(node)}
     specs = {cr.name: cr.spec for cr in crs}
     for name in touched_by(node):
@@ -138,9 +138,10 @@ async def reset(session: Session, wanted: Sequence[str], name: str, *, yes: bool
 def warn_of_skipped_steps(
     session: Session, cr: Known | None, nodes: Sequence[Node], question: str, *, yes: bool
 ) -> str:
-    """Warn that finished steps are skipped without --force, if anything will run again on these nodes (SAF-8).
+    """Warn that a rerun without --force skips the steps that already succeeded (SAF-8).
 
-    Returns the question to ask. If it will be asked, the warning is its first line; otherwise it is printed now.
+    Returns the confirmation prompt. The warning becomes the first line of the prompt, or is printed now if the user
+    will not be prompted. There is no warning if nothing will run again on these nodes.
     """
     if cr is None or cr.object.metadata.deletion_timestamp is not None or not any(map(cr.selects, nodes)):
         return question
@@ -153,7 +154,10 @@ def warn_of_skipped_steps(
 def reset_of(
     node: Node, edit: node_edits.Edit, name: str, cr: Known | None, what: str = "all packages run again"
 ) -> changes.Change:
-    """Return the change that resets a node, with its effects. It also reports a cordon left without an owner."""
+    """Return the change that resets a node, with a description of its effects.
+
+    The description warns if the node stays cordoned and no NodeWright will uncordon it.
+    """
     owned = cordoned_by(node) != [name] or keys.RUNTIME_REQUIRED_CORDON in node.metadata.annotations
     orphaned = node.spec.unschedulable and not owned and not (cr is not None and cr.selects(node))
     left = (

@@ -1,8 +1,10 @@
-"""Pure functions for the node edits of reset, rerun and update-state (CHG-14, CLI-6, CLI-7, INT-9, INT-15, LIF-12a).
+"""Pure functions that compute how `reset`, `package rerun` and `update-state` edit a node.
 
-Each returns a change to our own keys, or None if the node needs none. The previous `run` is always dropped, so that its
-Jobs no longer count. The cordon annotation stays if the NodeWright still selects the node, so that the rerun can
-release it, and is removed otherwise. The node itself is never uncordoned here.
+Each edit returns a patch of NodeWright's own labels and annotations, or None if the node needs no change. An edited
+entry loses its run ID, so that the operator ignores the Jobs of the previous run.
+
+No edit uncordons a node. If the NodeWright still selects the node, the cordon annotation stays, so that the operator
+uncordons the node after the rerun. Otherwise the annotation is removed (CHG-14, CLI-6, CLI-7, INT-9, INT-15, LIF-12a).
 """
 
 from collections.abc import Callable, Mapping
@@ -27,9 +29,9 @@ Edit = Callable[[Node], NodePatch | None]
 def reset(
     cr: str, known: Known | None, *, package: str | None = None, version: str | None = None, force: bool = False
 ) -> Edit:
-    """Remove node state, or the entries of one package (in one version), except what `from_beginning` keeps.
+    """Return an edit that removes the node state, or only the entries that match `package` and `version`.
 
-    The drain timeout restarts (INT-9).
+    The edit keeps the entries that `from_beginning` returns, and restarts the drain timeout (INT-9).
     """
 
     def edit(node: Node) -> NodePatch | None:
@@ -79,9 +81,10 @@ def rerun(known: Known, name: str, stage: Stage | None, *, force: bool = False) 
 
 
 def _failed_for(known: Known, state: NodeState, key: str) -> list[Entry]:
-    """Return the entry that ran the failed interrupt which this entry was merged into (INT-15).
+    """Return the entry that ran a failed interrupt on behalf of the entry `key` (INT-15).
 
-    That entry must be rerun too, or the failed Job is not deleted.
+    Several packages can share one interrupt, which only one of them runs. That package must be rerun too, or the failed
+    Job is not deleted.
     """
     member = state[key]
     if not member.at(Stage.INTERRUPT, State.SKIPPED):
@@ -96,7 +99,7 @@ def _from_beginning(known: Known, name: str, state: NodeState, *, force: bool) -
 
 
 def owes_something(package: Package, entry: Entry) -> bool:
-    """Whether the package has an interrupt to run: its own, or one for its configuration (LIF-8)."""
+    """Whether the package needs an interrupt, because of `interrupt` or a matching `configInterrupts` key (LIF-8)."""
     if package.interrupt is not None:
         return True
     return any(config_key_matches(pattern, key) for pattern in package.config_interrupts for key in entry.config_keys)
@@ -154,7 +157,7 @@ def readable(node: Node, cr: str) -> NodeState:
     """Return the node's entries.
 
     Raises:
-        CommandFailed: they are unreadable, and only a full reset can help (LIF-4).
+        CommandFailed: the node state is malformed, so single entries cannot be edited (LIF-4).
     """
     state = node_state.parse(node.metadata.annotations.get(keys.node_state_key(cr)))
     if isinstance(state, Malformed):
@@ -167,7 +170,7 @@ def readable(node: Node, cr: str) -> NodeState:
 
 
 def uninstall_given_up(known: Known | None, entry: Entry) -> str | None:
-    """Describe the effect of removing the entry if its package is to be uninstalled; otherwise None (INT-15a)."""
+    """Warn that removing this entry skips the package's uninstall. Return None if no uninstall is due (INT-15a)."""
     if entry.stage.is_uninstall:
         return (
             f"{entry.key} will count as uninstalled, and its {entry.stage.value} stage is abandoned; "

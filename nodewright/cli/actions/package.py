@@ -34,7 +34,10 @@ _COLUMNS = (
 
 
 async def show_status(session: Session, package: str, name: str, wanted: Sequence[str]) -> int:
-    """Show the package's state on each node: one row for each version that has an entry, or one empty row."""
+    """Show the package's state on each node, with one row for each version in the node state.
+
+    A node that has no entry for the package gets one row without a version.
+    """
     cr = known(await session.nodewright(name))
     nodes = await session.nodes()
     nodes = chosen(nodes, wanted) if wanted else [n for n in nodes if cr.selects(n) or name in touched_by(n)]
@@ -69,7 +72,7 @@ def _check_package(cr: Known, package: str, nodes: Sequence[Node]) -> None:
 
 
 async def _jobs(session: Session, name: str) -> list[Job]:
-    """Return the NodeWright's Jobs; none, with a note, if the user cannot list them."""
+    """Return the NodeWright's Jobs. If the user cannot list Jobs, print a note and return an empty list."""
     try:
         return await session.list(
             resources.JOB, Job, namespace=await session.namespace(), label_selector=f"{keys.LABEL_NAME}={name}"
@@ -80,7 +83,11 @@ async def _jobs(session: Session, name: str) -> list[Job]:
 
 
 def _job_of(entry: Entry, node: Node, jobs: Sequence[Job]) -> str | None:
-    """Find the Job of the entry's stage by its run ID, which merged interrupts share, or else by package (LIF-12a)."""
+    """Return the name of the Job that runs the entry's current stage (LIF-12a).
+
+    Jobs are matched by run ID, because packages that share an interrupt also share its Job. An entry without a run ID
+    is matched by package name and version.
+    """
     here = [
         (job, claim) for job in jobs if (claim := claim_of(job)) is not None and claim.node == node_label(node.name)
     ]

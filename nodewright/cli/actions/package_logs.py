@@ -1,9 +1,11 @@
-"""`package logs`: finds and prints the log of the current or last step (CLI-6).
+"""`package logs`: finds and prints the log of a package's current or most recent step (CLI-6).
 
-Without `--node`, it picks the node where a step is running or ran last. It then picks the package's latest pod, by the
-entry's run (which merged interrupts share) or else by label. In that pod it picks the running container, else the
-failed one, else the stage's work step. A permanently failed interrupt has no pod, so its last lines come from the Job
-(JOB-13). With `-f` it follows later attempts, steps and stages.
+Without `--node`, the command uses the node where a step is running or ran last. On that node it finds the package's
+latest pod, by the entry's run ID or else by the package label. In that pod it prefers a running container, then a
+failed one, then the one that did the stage's work.
+
+A permanently failed interrupt has no pod, so the end of its log is read from an annotation on the Job (JOB-13). With
+`-f`, the command also follows the attempts, steps and stages that start afterwards.
 """
 
 import asyncio
@@ -51,9 +53,9 @@ class Step:
 
     @property
     def key(self) -> tuple[str, str, int]:
-        """Identifies one attempt at one step.
+        """A value that identifies one attempt at one step.
 
-        It includes the restarts, since an interrupt restarts in place (INT-13).
+        It includes the restart count, because an interrupt is retried in the same pod (INT-13).
         """
         return self.pod.metadata.uid, self.container, self.restarts
 
@@ -80,7 +82,7 @@ async def show(session: Session, wanted: Wanted) -> int:
     if step is None or not step.running:
         kept = await _last_lines(session, namespace, wanted, entries, stage)
         if kept is not None and (step is None or _is_later(kept, step.pod)):
-            session.printer.note(f"==> last lines, kept on Job {kept.metadata.name} <==")
+            session.printer.note(f"==> last lines of the log, saved on Job {kept.metadata.name} <==")
             lines = kept.metadata.annotations[keys.LAST_LOGS].rstrip().split("\n")
             first = 0 if wanted.tail is None else max(len(lines) - wanted.tail, 0)
             _write("".join(f"{line}\n" for line in lines[first:]).encode())
@@ -178,7 +180,10 @@ class _Named(msgspec.Struct, frozen=True):
 
 
 def _container(pod: Pod) -> Step | None:
-    """Return the running container, else the last failed one, else the work step that precedes the check."""
+    """Choose the container whose log is shown.
+
+    Prefer the running container, then the last one that failed, then the one that ran the stage before its check.
+    """
     steps = pod.status.init_container_statuses
     for step in steps:
         if step.state.running is not None:
@@ -288,7 +293,10 @@ async def _jobs(session: Session, namespace: str, wanted: Wanted) -> list[Job]:
 async def _last_lines(
     session: Session, namespace: str, wanted: Wanted, entries: Mapping[str, Sequence[Entry]], stage: Stage | None
 ) -> Job | None:
-    """Return the latest Job that holds a deleted pod's last lines (JOB-13). `entries` are the package's, by node."""
+    """Return the latest Job that has the end of a deleted pod's log in an annotation (JOB-13).
+
+    `entries` maps each node's name to the package's entries on that node.
+    """
     runs = {node_label(node): {entry.run for entry in own if entry.run} for node, own in entries.items()}
     for job in sorted(await _jobs(session, namespace, wanted), key=_made, reverse=True):
         claim = claim_of(job)
@@ -306,5 +314,8 @@ def _made(claimant: Job | Pod) -> str:
 
 
 def _is_later(job: Job, pod: Pod) -> bool:
-    """Whether the Job's attempt came after the pod's. Within one second, only their runs tell them apart."""
+    """Whether the Job belongs to a newer run than the pod.
+
+    Timestamps have whole seconds, so a Job from the same second counts as newer if its run ID differs.
+    """
     return _made(job) >= _made(pod) and job.metadata.annotations.get(keys.RUN) != pod.metadata.annotations.get(keys.RUN)

@@ -43,7 +43,7 @@ async def uninstall(session: Session, package: str, name: str, *, yes: bool) -> 
         patch,
         f"set to uninstall {package}",
         await _effects(session, cr, package),
-        left="set uninstall.apply: true in your manifest too, or applying it may install the package again",
+        left="set uninstall.apply: true in your manifest too, or your next apply may reinstall the package",
     )
     return await changes.carry_out(session, [change], question=f"Uninstall {package} of NodeWright {name}?", yes=yes)
 
@@ -66,8 +66,8 @@ async def _effects(session: Session, cr: Known, package: str) -> tuple[str, ...]
     holders = sum(any(e.name == package and e.state is not State.UNKNOWN for e in on.entries) for on in selected)
     effects = [f"uninstalls {package} {spec.version} from {counted(holders, 'node')}"]
     if spec.interrupt is not None:
-        effects.append(f"each of them is drained and gets the package's {spec.interrupt.type.value} interrupt")
+        effects.append(f"each of these nodes is drained and gets the package's {spec.interrupt.type.value} interrupt")
     dependents = [name for name, other in cr.spec.packages.items() if package in other.depends_on]
     if dependents:
-        effects.append(f"packages that depend on it cannot run until it is installed again: {', '.join(dependents)}")
+        effects.append(f"packages that depend on {package} cannot run until it is reinstalled: {', '.join(dependents)}")
     return tuple(effects)

@@ -15,8 +15,8 @@ from nodewright.model.node_state import Entry, Stage, State
 def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force: bool) -> list[Entry]:
     """Return the entries to keep for a package that is rerun from the beginning. Usually there are none.
 
-    An entry is kept only if it records something that is still needed: an unfinished upgrade, the request to force
-    steps, or that a package with `uninstall.enabled` is installed on the host.
+    An entry is kept only if the operator still needs it to know one of three things. An upgrade is unfinished, the user
+    passed `--force`, or a package with `uninstall.enabled` is installed on the host.
     """
     package = known.spec.packages.get(name)
     if package is None or is_to_go(known, name) or any(entry.stage.is_uninstall for entry in entries):
@@ -33,7 +33,10 @@ def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force
 
 
 def from_stage(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:
-    """Return the entry sent back to `stage`, or to an earlier `apply` or `upgrade` that has not succeeded."""
+    """Return a copy of the entry that runs again from `stage`.
+
+    If the entry's `apply` or `upgrade` has not succeeded yet, the copy starts from that stage instead.
+    """
     start = starting_stage(entry, stage)
     if start is not stage or (force and not stage.is_interrupt) or _needs_upgrade(entry):
         return _restarted(known, entry, start, force=force)
@@ -53,7 +56,10 @@ def unfinished_stage(entry: Entry) -> Stage | None:
 
 
 def sent_back(entry: Entry, stage: Stage, package: Package, *, generation: int, force: bool = False) -> Entry:
-    """Return the entry at (stage, in_progress), due but not started (LIF-12a)."""
+    """Return a copy of the entry that makes the operator start `stage` again (LIF-12a).
+
+    The copy is `in_progress` but has no run ID, which means that the stage has not started.
+    """
     back = msgspec.structs.replace(
         entry,
         stage=stage,
@@ -90,9 +96,9 @@ def is_to_go(known: Known, name: str) -> bool:
 
 
 def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:
-    """Send the entry back to the stage (LIF-12a).
+    """Return a copy of the entry that runs `stage` again (LIF-12a).
 
-    If the stage has already started, the entry gets a new run ID, so that it does not adopt the running Job.
+    If the stage has already started, the copy gets a new run ID, so that the operator does not reuse the running Job.
     """
     package = known.spec.packages[entry.name]
     back = sent_back(entry, stage, package, generation=known.object.metadata.generation, force=force)
@@ -101,7 +107,7 @@ def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entr
 
 
 def _forced_note(name: str, package: Package) -> Entry:
-    """Return a new entry that only records that a forced `apply` is due (LIF-12)."""
+    """Return a new entry that makes the operator run `apply` without skipping steps that already succeeded (LIF-12)."""
     return Entry(
         name=name,
         version=package.version,

@@ -77,7 +77,10 @@ async def reset(
 
 @asynccontextmanager
 async def _holding_batches(session: Session, name: str, nodes: int) -> AsyncIterator[None]:
-    """Keep the operator from forming a batch of only those nodes that are reset first (SAF-17)."""
+    """Ask the operator to start no batch while the nodes are being reset (SAF-17).
+
+    Otherwise the first batch would contain only the few nodes that were reset first.
+    """
 
     async def annotate(value: str | None) -> None:
         if session.flags.dry_run is not DryRun.NONE:
@@ -88,7 +91,7 @@ async def _holding_batches(session: Session, name: str, nodes: int) -> AsyncIter
             if patch := change.patch(change.seen):
                 await session.patch(resources.NODEWRIGHT, name, patch)
         except (ApiError, TransportError, CommandFailed) as error:
-            effect = "the first batch may be smaller" if value else "the rollout starts when it expires"
+            effect = "the first batch may be smaller" if value else "the rollout waits until the annotation expires"
             session.printer.note(f"could not change the annotation {keys.RESETTING_UNTIL}, so {effect}: {error}")
 
     await annotate(rfc3339(time.time() + _HOLD_SECONDS + nodes * _HOLD_SECONDS_PER_NODE))
@@ -99,7 +102,7 @@ async def _holding_batches(session: Session, name: str, nodes: int) -> AsyncIter
 
 
 def _readable(session: Session, nodes: Sequence[Node], cr: str) -> list[Node]:
-    """Return the nodes whose state can be edited. The others are reported and block nothing (LIF-4)."""
+    """Return the nodes whose node state can be parsed. Print an error for each other node, and continue (LIF-4)."""
     found = []
     for node in nodes:
         try:
@@ -112,7 +115,10 @@ def _readable(session: Session, nodes: Sequence[Node], cr: str) -> list[Node]:
 
 
 async def reset_batches(session: Session, name: str, *, yes: bool) -> int:
-    """Restart the rollout at its first batch, without rerunning anything. `name` is a NodeWright or a policy."""
+    """Restart the rollout at its first batch, without rerunning any package.
+
+    `name` is a NodeWright, or a DeploymentPolicy to restart every NodeWright that uses the policy.
+    """
     crs = await _concerned(session, name)
     nodes = await session.nodes()
     planned = [change for cr in crs for change in batch_reset(cr, nodes)]
@@ -151,9 +157,10 @@ async def _is_policy(session: Session, name: str) -> bool:
 
 
 def batch_reset(cr: NodeWrightObject, nodes: Iterable[Node]) -> list[Change]:
-    """Return the change that resets batch state, rollout number and order numbers (ROL-13, ROL-14, ROL-15).
+    """Return the change to a NodeWright's status that restarts its rollout at batch 1 (ROL-13, ROL-14, ROL-15).
 
-    These are the status fields that the operator reads back (LIF-1).
+    The change clears each compartment's batch state, increases `rollout` and sets `nodeOrderOffset` to 0. The operator
+    reads these fields from the status instead of recomputing them (LIF-1).
     """
     highest = _highest_rollout(cr.metadata.name, nodes)
 

@@ -1,6 +1,6 @@
 """`version`: prints the versions of this program, the operator and the cluster (CLI-3).
 
-Slow imports happen only if the cluster is queried.
+Modules that are slow to import are loaded only if the cluster is queried.
 """
 
 from collections.abc import Mapping

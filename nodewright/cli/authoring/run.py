@@ -1,7 +1,8 @@
 """Runs a package's stage and its check locally with the real agent, using a directory as the host.
 
-Host steps run in a chroot of that directory. If it has no userland, this machine's is mounted read-only in a private
-namespace, so that a package can be tried in an empty directory and without root.
+Host steps run in a chroot of that directory. If the directory has no shell, this machine's programs and libraries are
+mounted into it, read-only and in a private mount namespace. A package can therefore be tried in an empty directory and
+without root.
 """
 
 import json

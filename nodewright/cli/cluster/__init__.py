@@ -1,1 +1,4 @@
-"""Access to the cluster: `session` connects, `view` reads what the operator would see, and only `changes` writes."""
+"""Access to the cluster.
+
+The module `session` connects, `view` reads what the operator would see, and `changes` makes all writes.
+"""

@@ -35,10 +35,11 @@ Patch = Sequence[Operation]
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change to one object. `patch` computes the operations from the object's JSON, and may return none.
+    """A change to one object.
 
-    `done` is the verb that reports success (`reset`), `effects` describe the consequences, and `left` describes any
-    step that the user must still take.
+    `patch` takes the object's JSON and returns the JSON patch operations, which may be an empty list. `done` is the
+    word that reports success, such as "reset". `effects` describes the consequences, and `left` describes any step that
+    the user must still take.
     """
 
     resource: Resource
@@ -58,7 +59,7 @@ class Change:
 
 
 def of_node(node: Node, change: Callable[[Node], NodePatch | None], done: str, *effects: str) -> Change:
-    """Return a change to NodeWright's keys on a node. `change` returns None if the node needs none."""
+    """Return a `Change` to a node's labels and annotations. `change` computes the patch, or None if none is needed."""
     decoder = msgspec.json.Decoder(Node)
 
     def patch(raw: bytes) -> Patch:
@@ -99,9 +100,10 @@ async def carry_out(
     yes: bool,
     during: AbstractAsyncContextManager[None] | None = None,
 ) -> int:
-    """Show the changes that have an effect, ask `question` if there is one, write them, and return the exit code.
+    """Preview the changes, ask for confirmation, write them, and return the exit code.
 
-    The writes happen inside the context `during`.
+    Changes without an effect are skipped. There is no prompt if `question` is None. The writes happen inside the
+    context manager `during`.
     """
     planned = [(change, change.patch(change.seen)) for change in changes]
     planned = [(change, patch) for change, patch in planned if patch]
@@ -234,7 +236,7 @@ def _print_done(session: Session, done: Sequence[tuple[Change, Patch]], suffix: 
 
 
 def _as_items(session: Session, planned: Sequence[tuple[Change, Patch]], suffix: str) -> bool:
-    """Print the changes in a machine-readable format if one was requested, and return whether it was."""
+    """Print the changes in a machine-readable format if the user asked for one. Return whether they were printed."""
     output = session.flags.output
     if output is Output.NAME:
         for change, _ in planned:

@@ -26,7 +26,7 @@ async def of_cluster(session: Session) -> Mapping[str, str]:
 
 
 async def _of_operator(session: Session, namespace: str) -> str:
-    """Return the version of the operator's Deployment, or else the one that most nodes record (CON-7)."""
+    """Return the version of the operator's Deployment, or else the most common one in node annotations (CON-7)."""
     deployed = await _deployed(session, namespace)
     if deployed:
         return deployed

@@ -18,7 +18,10 @@ from nodewright.model.objects import Node, NodeWrightObject
 
 MISSING_STATUS = "unknown"
 PER_CR = (keys.NODE_STATE_PREFIX, keys.STATUS_PREFIX, keys.CORDON_PREFIX)
-"""The keys that link a node to a NodeWright. `version_` is excluded, since it is never removed (RTR-2)."""
+"""The prefixes of the annotations that show that a NodeWright has worked on a node.
+
+The `version_` annotation is not among them, because it is never removed (RTR-2).
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +51,8 @@ def editable(cr: NodeWrightObject) -> Known:
     """Return the NodeWright, if its node state may be edited.
 
     Raises:
-        CommandFailed: its nodes have not been taken over from the old operator yet. Removed state would be
-            copied again, and new state would prevent the copy (MIG-4).
+        CommandFailed: the NodeWright has not yet copied its node state from the old operator. That copy would
+            restore any state that a command removed, and would be skipped if a command added state (MIG-4).
     """
     name = cr.metadata.name
     if is_mirror(cr.metadata) and not is_adopted(cr.metadata) and cr.metadata.deletion_timestamp is None:
@@ -75,7 +78,7 @@ class OnNode:
 
     @property
     def status(self) -> str:
-        """The Status that the operator wrote."""
+        """The node's status under this NodeWright, as the operator last wrote it."""
         return self.node.metadata.annotations.get(keys.status_key(self.cr), MISSING_STATUS)
 
     @property
@@ -86,7 +89,7 @@ class OnNode:
 
     @property
     def progress(self) -> str:
-        """The number of complete packages out of all, such as `1/2`."""
+        """The number of complete packages and the total, such as `1/2`."""
         packages = self.spec.packages if self.spec is not None else {}
         readable = not isinstance(self.state, Malformed)
         done = sum(readable and self._is_done(name, package) for name, package in packages.items())

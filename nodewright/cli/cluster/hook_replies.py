@@ -19,7 +19,7 @@ _VERDICTS: Final = {Code.HOOK_DENIED.value: Verdict.DENIED, Code.HOOK_UNAVAILABL
 
 
 class PublishedReplies(Mapping[HookCall, HookReply]):
-    """The denied and failed hook calls that the operator has published. The results of other calls are unknown."""
+    """The denied and failed hook calls that the NodeWright's status reports. The results of other calls are unknown."""
 
     def __init__(self, cr: CR, now: float) -> None:
         self._of_nodes: dict[HookCall, HookReply] = {}

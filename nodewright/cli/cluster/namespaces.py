@@ -1,7 +1,7 @@
 """Finds the operator's namespace by trying `nodewright`, then `skyhook`, then all others (CLI-2).
 
-It looks for the operator's Lease, its Deployment, or one of its Jobs. An operator may have no Lease and no Job yet, so
-the fallback is an existing namespace with one of those two names. The default is `nodewright`.
+The search looks for the operator's Lease, its Deployment, or one of its Jobs. If it finds none, the result is the first
+of the namespaces `nodewright` and `skyhook` that exists. If neither exists, the result is `nodewright`.
 """
 
 from typing import Final
@@ -82,7 +82,7 @@ async def _anywhere(session: Reader) -> str | None:
 async def _some(
     session: Reader, resource: Resource, selector: str | None, namespace: str | None, *, field: str | None = None
 ) -> set[str]:
-    """Return the namespaces that contain such objects; none if listing is forbidden."""
+    """Return the namespaces that contain a matching object, or an empty result if listing is forbidden."""
     try:
         found = await session.list(resource, _Named, namespace=namespace, label_selector=selector, field_selector=field)
     except (Forbidden, Absent):

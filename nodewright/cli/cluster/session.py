@@ -42,7 +42,10 @@ from nodewright.operator.caches import api_resources as resources
 T = TypeVar("T")
 
 FIELD_MANAGER: Final = "nodewright-plugin"
-"""Must not begin with `kubectl`: Flux takes over the fields of such managers and removes them (CLI-1c)."""
+"""The plugin's name in `managedFields`.
+
+The name must not begin with `kubectl`, because Flux removes the fields that such managers own (CLI-1c).
+"""
 PAGE: Final = 500
 _BAD_REQUEST: Final = 400
 LEGACY_GROUP: Final = "skyhook.nvidia.com"
@@ -312,7 +315,7 @@ def explained(error: ApiError | TransportError | ConfigError) -> str:
 
 
 def _told_by(error: ApiError) -> str:
-    """Describe the request and the response. An HTML page from a proxy is reduced to its status."""
+    """Describe a failed request and its response. For an HTML page from a proxy, show only the HTTP status."""
     words = " ".join(error.message.split()).rstrip(".")
     return f"{error.request}: {error.status}" + (f": {words}" if words and not words.startswith("<") else "")
 

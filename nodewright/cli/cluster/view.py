@@ -1,7 +1,7 @@
-"""Builds the operator's view of the cluster from lists, with the same stores, snapshots and engine (CLI-10).
+"""Lists the cluster's objects into the operator's own stores, so that commands can run its engine (CLI-10).
 
-It neither watches nor writes. Rejected evictions are read from their annotation (INT-8). The view lacks the state that
-only a running operator has: rejected writes, and the count of failures that a package did not cause.
+This module neither watches nor writes. It reads rejected evictions from node annotations (INT-8). It cannot see what a
+running operator keeps only in memory: rejected writes, and the count of failures that a package did not cause.
 """
 
 import asyncio
@@ -45,7 +45,7 @@ MOST_DRAINING = 200
 
 @dataclass(slots=True)
 class Pods:
-    """Workload pods: those on the nodes that the NodeWright drains, and protected pods by selector."""
+    """The workload pods that affect a drain: all pods of the nodes being drained, and protected pods on any node."""
 
     by_node: dict[str, tuple[WorkloadPod, ...]] = field(default_factory=dict)
     by_query: dict[str, Mapping[str, tuple[WorkloadPod, ...]]] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class Sight:
     has_stage_timeout: bool = True
     """Whether `JOB_STAGE_TIMEOUT` is in effect. Admission warns about stages that have no timeout (ADM-20)."""
     hooks_allow: bool = False
-    """Assume that every hook allows the rollout, and ignore the responses that the operator has published (HOK-8)."""
+    """Whether to assume that every hook allows the rollout, whatever the NodeWright's status reports (HOK-8)."""
 
     def cr(self, name: str) -> CR | None:
         """Return the named NodeWright, parsed as the operator parses it."""
@@ -106,12 +106,18 @@ def seconds_of(text: object) -> float | None:
 
 
 def takeover_reason(cr: CR) -> Reason | None:
-    """Return what a mirrored NodeWright's takeover waits for. Copied state may already show it complete (MIG-4)."""
+    """Return why a mirrored NodeWright has not taken over its nodes from the old operator yet, or None (MIG-4).
+
+    There can be a reason even if the state copied from the old operator shows every node as complete.
+    """
     return _gate(cr).held if is_mirror(cr.meta) and not is_adopted(cr.meta) else None
 
 
 def _gate(cr: CR) -> MigrationHold:
-    """Return the migration hold in the status: the old operator is active, or a takeover is pending (MIG-3, MIG-4)."""
+    """Read from the NodeWright's conditions whether a migration is blocking it (MIG-3, MIG-4).
+
+    A migration blocks it while the old operator is still working, or until its nodes have been taken over.
+    """
     told = {str(each.get("type")): each for each in published_conditions(cr)}
     untaken = is_mirror(cr.meta) and not is_adopted(cr.meta)
     condition, code = told.get("LegacyHold", {}), Code.LEGACY_HOLD
@@ -129,8 +135,8 @@ def _gate(cr: CR) -> MigrationHold:
 async def look(session: Session, name: str, proposed: NodeWrightSpec | None = None) -> Sight:
     """Read everything that the operator would read for this NodeWright.
 
-    Jobs, pods and ConfigMaps that the user cannot list count as absent, with a note. `proposed` is a spec that the
-    caller will plan with; the pods that it protects are read too.
+    If the user cannot list Jobs, pods or ConfigMaps, print a note and continue without them. `proposed` is a new spec
+    that the caller wants to preview. The pods that this spec protects are read too.
 
     Raises:
         Forbidden: NodeWrights, policies or nodes cannot be listed. The result would be wrong without them.
@@ -186,7 +192,10 @@ async def listed(
     field_selector: str | None = None,
     optional: bool = False,
 ) -> list[msgspec.Raw]:
-    """List all objects; none, with a note, if that is forbidden. A missing `optional` kind gives no note."""
+    """List all objects of a resource. If that is forbidden, print a note and return an empty list.
+
+    If the resource is `optional` and not installed, return an empty list without a note.
+    """
     try:
         return await session.list(
             resource, msgspec.Raw, namespace=within, label_selector=label, field_selector=field_selector
@@ -219,7 +228,7 @@ async def _workload(session: Session, cr: CR | None, stores: Stores, proposed: N
 
 
 def _is_drained_by(cr: str, node: Node) -> bool:
-    """Whether the node has the NodeWright's cordon, or is drained by it under another cordon (INT-3)."""
+    """Whether the NodeWright has cordoned the node, or is draining a node that was already cordoned (INT-3)."""
     own = (keys.cordon_key(cr), keys.drain_blocked_key(cr), keys.drain_evicted_key(cr))
     return any(key in node.metadata.annotations for key in own)
 

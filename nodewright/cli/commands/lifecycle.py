@@ -9,7 +9,9 @@ from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of, g
 
 
 def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Pause a NodeWright. Its running stages are suspended, and later NodeWrights on the same nodes wait for it.
+    """Pause a NodeWright. Its running stages are suspended.
+
+    NodeWrights that come after it in priority order wait on the nodes that they share with it.
 
     Example: kubectl nodewright pause gpu-tuning
     """
@@ -17,7 +19,9 @@ def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> Non
 
 
 def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Resume a paused NodeWright. This also resumes a rollout that is halted by failed nodes that no longer exist.
+    """Resume a paused NodeWright.
+
+    If failed nodes have halted the rollout, those that were deleted or are no longer selected stop counting.
 
     Example: kubectl nodewright resume gpu-tuning
     """
@@ -28,7 +32,7 @@ def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> No
 
 
 def disable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Disable a NodeWright. It starts no new work, and later NodeWrights continue without waiting for it.
+    """Disable a NodeWright. It starts no new work, and other NodeWrights no longer wait for it.
 
     Example: kubectl nodewright disable gpu-tuning
     """
@@ -36,7 +40,7 @@ def disable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> N
 
 
 def enable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
-    """Enable a disabled NodeWright. It takes its place in the priority order again.
+    """Enable a disabled NodeWright. It continues its rollout, in priority order with the other NodeWrights.
 
     Example: kubectl nodewright enable gpu-tuning
     """

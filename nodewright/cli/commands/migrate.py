@@ -19,7 +19,10 @@ def check(context: typer.Context) -> None:
 
 
 def status(context: typer.Context) -> None:
-    """Show the migration progress of each mirrored NodeWright: mirrored, taken over, or old copies removed.
+    """Show the migration progress of each NodeWright that mirrors a Skyhook.
+
+    First the Skyhook is mirrored, then its nodes are taken over, and finally the old annotations and labels are
+    removed.
 
     Example: kubectl nodewright migrate status
     """
@@ -32,7 +35,8 @@ def status(context: typer.Context) -> None:
 def rollback_check(context: typer.Context) -> None:
     """Check whether you can roll back to the old operator.
 
-    A rollback is possible if the old operator's records still match the nodes. Exits with 1 if it is not.
+    A rollback is possible if the old operator's annotations still match the state of the nodes. Otherwise the command
+    exits with 1.
 
     Example: kubectl nodewright migrate rollback-check
     """

@@ -42,7 +42,7 @@ def status(
     ] = None,
     selector: Selector = None,
 ) -> None:
-    """Show the status of nodes for each NodeWright. With -o wide, also show which NodeWrights cordoned them.
+    """Show the status of nodes for each NodeWright. With -o wide, also show which NodeWrights cordoned each node.
 
     Example: kubectl nodewright node status 'gpu-0[0-9]+' --nodewright gpu-tuning -o wide
     """
@@ -55,7 +55,7 @@ def status(
 def reset(
     context: typer.Context, wanted: Nodes, nodewright: OfNodeWright, yes: Yes = False, force: Force = False
 ) -> None:
-    """Run all packages of a NodeWright again on the given nodes. This removes its node state from them.
+    """Run all packages of a NodeWright again on the given nodes. This removes the progress recorded on those nodes.
 
     Example: kubectl nodewright node reset gpu-07 --nodewright gpu-tuning
     """
@@ -79,7 +79,7 @@ def ignore(context: typer.Context, wanted: Nodes) -> None:
 
 
 def unignore(context: typer.Context, wanted: Nodes) -> None:
-    """Stop ignoring nodes. NodeWrights continue on them where they left off.
+    """Stop ignoring nodes. Each NodeWright resumes its unfinished work on them.
 
     Example: kubectl nodewright node unignore gpu-07
     """

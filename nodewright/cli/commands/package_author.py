@@ -14,7 +14,7 @@ _USAGE: Final = 2
 
 
 def _named(text: str) -> Path:
-    """Parse a path. An empty one, such as an unset variable, is rejected instead of meaning the current directory."""
+    """Parse a path. Reject an empty path, which often comes from an unset shell variable."""
     if not text:
         raise typer.BadParameter("the path is empty; use . for the current directory")
     return Path(text)
@@ -85,7 +85,7 @@ def run(
             parser=_named,
         ),
     ],
-    stage: Annotated[Stage, typer.Option(help="The stage to run. Its check runs after it.")] = Stage.APPLY,
+    stage: Annotated[Stage, typer.Option(help="The stage to run, followed by its check.")] = Stage.APPLY,
     env: Annotated[
         list[str] | None,
         typer.Option(metavar="NAME=VALUE", help="Set a variable of the package's env. Repeatable.", show_default=False),

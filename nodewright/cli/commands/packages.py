@@ -67,7 +67,7 @@ def logs(
     package: PackageName,
     nodewright: OfNodeWright,
     node: Annotated[
-        str | None, typer.Option(metavar="NODE", help="The node. Default: the one with the most recent step.")
+        str | None, typer.Option(metavar="NODE", help="The node. Default: the node where a step ran most recently.")
     ] = None,
     stage: Annotated[str | None, typer.Option(metavar="STAGE", help="The stage. Default: the latest one.")] = None,
     follow: Annotated[

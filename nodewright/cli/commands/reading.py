@@ -109,7 +109,7 @@ def report(
         ),
     ] = "",
 ) -> None:
-    """Write an HTML report of a rollout. It shows a timeline of each node's stages, the batches and the blockers.
+    """Write an HTML report of a rollout. It shows each node's stages over time, the batches, and why nodes wait.
 
     Example: kubectl nodewright report gpu-tuning -o rollout.html
     """

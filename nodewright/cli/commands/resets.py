@@ -40,7 +40,7 @@ def reset_policy(
         str,
         typer.Argument(
             metavar="NAME",
-            help="A NodeWright, or a DeploymentPolicy to reset all NodeWrights that use it.",
+            help="A NodeWright or a DeploymentPolicy. A policy resets every NodeWright that uses it.",
             callback=bare_name,
         ),
     ],

@@ -1,7 +1,8 @@
-"""Determines whether an operator is running, from its Lease or from whether pending writes are made (CLI-10).
+"""Determines whether an operator is running (CLI-10).
 
-The Lease alone is not enough. An operator that never started or runs without `LEADER_ELECT` has no Lease. A Lease may
-also look expired only because this machine's clock is wrong.
+This module reads the operator's Lease, and also checks whether nodes that need an update receive it. The Lease alone is
+not enough: an operator that never started, or runs without `LEADER_ELECT`, has no Lease. A Lease may also look expired
+only because this machine's clock is wrong.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ MOMENT: Final = 2.0
 _LOOKED_AT: Final = 5
 """How many of the nodes with pending writes are sampled."""
 _CERTAIN: Final = 4
-"""A Lease that is not renewed for this many durations is expired, whatever the clock skew."""
+"""A Lease certainly counts as expired after this many lease durations without a renewal, even with clock skew."""
 
 
 class _LeaseSpec(msgspec.Struct, frozen=True, rename="camel"):
@@ -36,7 +37,10 @@ class _Lease(msgspec.Struct, frozen=True):
 
 
 async def leaderless(session: Session, cr: str, due: Collection[str], now: float) -> str | None:
-    """Return why no operator seems to be running, or None. `due` lists the nodes with pending writes."""
+    """Return a message if no operator seems to be running, or else None.
+
+    `due` lists the nodes that a running operator would update immediately.
+    """
     namespace = await session.namespace()
     name = namespaces.LEASE_NAMES[0]
     try:
@@ -44,7 +48,7 @@ async def leaderless(session: Session, cr: str, due: Collection[str], now: float
     except Forbidden:
         return None
     except Absent:
-        said = f"there is no Lease {name} in {namespace} and pending work is not being done, so no operator is running"
+        said = f"there is no Lease {name} in {namespace} and nodes are not being updated, so no operator is running"
         return said if await _stands_still(session, cr, due) else None
     spec = msgspec.json.decode(raw, type=_Lease).spec
     if not spec.holder_identity:
@@ -60,7 +64,7 @@ async def leaderless(session: Session, cr: str, due: Collection[str], now: float
 
 
 async def _stands_still(session: Session, cr: str, due: Collection[str]) -> bool:
-    """Whether writes are pending but the status and the nodes' annotations do not change for `MOMENT` seconds."""
+    """Whether the operator fails to make an expected update to the status or the nodes within `MOMENT` seconds."""
     if not due:
         return False
     nodes = sorted(due)[:_LOOKED_AT]

@@ -1,4 +1,4 @@
-"""Finds the nodes that a full batch waits for. If one of them is blocked, all later nodes wait too (CLI-10)."""
+"""Finds the unfinished nodes of the current batch, which the nodes outside the batch are waiting for (CLI-10)."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,7 @@ def members_of(cr: str, nodes: Iterable[Node]) -> Members:
 
 
 def release_by(reason: Reason, members: Members) -> str:
-    """Return what unblocks the node. For a full batch, name the batch's unfinished nodes."""
+    """Return the "Unblocks when" text of a reason. If the batch is full, the text names its unfinished nodes."""
     if reason.code is not Code.BATCH_FULL:
         return reason.release
     where = _COMPARTMENT.search(reason.text)

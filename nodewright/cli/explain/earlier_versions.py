@@ -17,7 +17,10 @@ _SHOWN: Final = 3
 
 
 def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
-    """Return the title and text of the line for `explain`. The result is empty unless a halt is blocking nodes."""
+    """Return a line for `explain` that lists the package versions on the unchanged nodes, keyed by its title.
+
+    The result is empty unless the rollout is halted and nodes are waiting because of that.
+    """
     if plan.health is None or not plan.health.halted:
         return {}
     waiting = (each for each in plan.outcomes.values() if each.reason and each.reason.code is Code.TOO_MANY_FAILURES)

@@ -1,7 +1,7 @@
 """`explain NAME [NODE]`: shows why each incomplete node is waiting, since when, and what unblocks it (CLI-10).
 
-The engine plans a reconcile on the current state, and each node's outcome carries its reason. A node without a reason
-is waiting for the operator, whose Lease shows whether it is running.
+The command runs the operator's engine on the current cluster state, which gives a reason for each waiting node. A node
+without a reason is waiting only for the operator, so the command then checks that an operator is running.
 """
 
 import time
@@ -105,7 +105,11 @@ async def show(session: Session, name: str, node: str | None) -> int:
 
 
 def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> Explanation:
-    """Explain each node. `silent` is the message if no operator is running. `told` has the rejected writes."""
+    """Explain why each incomplete node is waiting.
+
+    `silent` is a message that says that no operator is running, or None if one is. `told` lists the operator's writes
+    that the API server rejected.
+    """
     plan = sight.plan(cr)
     if cr.meta.deletion_timestamp is not None:
         return _leaving(sight, cr, plan, silent, told)
@@ -126,7 +130,7 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
 
 
 def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -> Explanation:
-    """Explain a deletion: the nodes that are not cleaned up yet, and what blocks each uninstall (CHG-12)."""
+    """Explain why a deleted NodeWright still exists: list the nodes that are not cleaned up yet, and why (CHG-12)."""
     conditions = _conditions(plan)
     why = next((text for text in (conditions.get(CONDITION),) if text), "the NodeWright is being deleted")
     since = seconds_of(cr.meta.deletion_timestamp)
@@ -163,7 +167,10 @@ def held_configurations(plan: Plan) -> list[str]:
 
 
 def _conditions(plan: Plan) -> dict[str, str]:
-    """Return the true conditions, plus `ConfigUpdateHeld` for pending changes, which the status omits (CHG-1)."""
+    """Return the message of each condition that is true, by type.
+
+    Pending configuration changes have no condition in the status, so they are added as `ConfigUpdateHeld` (CHG-1).
+    """
     conditions = (plan.status.build().get("conditions") or ()) if plan.status is not None else ()
     found = {
         condition["type"]: condition.get("message", "") for condition in conditions if condition.get("status") == "True"
@@ -193,7 +200,7 @@ def _held(
 
 
 _AT_ONCE: Final = frozenset({DUE, Code.EVALUATION.value, Code.CORDON.value})
-"""The reasons that a running operator clears immediately."""
+"""The reasons for waiting that end immediately if an operator is running."""
 _NOW: Final = "the operator reconciles the node; no action is needed"
 
 
@@ -202,17 +209,23 @@ def _is_due(held: Held) -> bool:
 
 
 _BY_THE_OPERATOR: Final = frozenset({Code.CORDON, Code.CONFIG_HELD, Code.ADOPTION, Code.DEPENDENCY})
-"""The reasons that the operator's next writes clear. A dependency that is itself blocked has a different reason."""
+"""The reasons for waiting that end with the operator's next writes.
+
+`DEPENDENCY` is among them because a node whose dependency is blocked reports a different reason.
+"""
 
 
 def _is_operators_turn(outcome: NodeOutcome) -> bool:
-    """Whether the node is waiting only for the operator. A stopped operator or a rejected write then blocks it."""
+    """Whether the node is waiting only for the operator's next reconcile.
+
+    Such a node is stuck only if the operator is not running or the API server rejects its writes.
+    """
     reason = outcome.reason
     return reason is None or reason.code in _BY_THE_OPERATOR or reason.release == NEXT_PASS
 
 
 def _lasting(outcome: NodeOutcome) -> Reason | None:
-    """Return the reason, unless it is a dependency that is starting now."""
+    """Return the node's reason, or None if the node only waits for a dependency whose Job is about to be created."""
     reason = outcome.reason
     return None if reason is not None and reason.code is Code.DEPENDENCY and outcome.plan.creates else reason
 
@@ -341,7 +354,7 @@ def grouped(held: Iterable[Held]) -> dict[tuple[str, str], list[Held]]:
 
 
 def release_of(members: Sequence[Held]) -> str:
-    """Return what unblocks the nodes of a group."""
+    """Return the "Unblocks when" text for a group of nodes."""
     first = members[0]
     return of_any_node(first.release, first.node) if members[1:] else first.release
 

@@ -1,4 +1,4 @@
-"""An incomplete node with its reason and the suggested commands."""
+"""The data that `explain` shows for an incomplete node: why it is waiting, and which commands to run."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -8,7 +8,10 @@ from nodewright.model.times import rfc3339
 
 
 class Then(NamedTuple):
-    """The command to run once the cause is fixed, and its argument. One command can cover several nodes."""
+    """The command to run after the cause is fixed, and the argument for this node.
+
+    The argument is separate, so that the commands for several nodes can be merged into one.
+    """
 
     command: str
     about: str
@@ -42,7 +45,7 @@ class Held:
 
 
 def then_of(members: Sequence[Held]) -> str:
-    """Return one follow-up command for all these nodes; empty if there is none."""
+    """Return a single command to run for all these nodes after the fix, or an empty string if none is needed."""
     found = [name.then for name in members if name.then is not None]
     if not found or len({each.command for each in found}) > 1:
         return ""

@@ -49,7 +49,7 @@ class StoredPolicy(NamedTuple):
 
 
 async def read_policies(session: Session) -> list[StoredPolicy]:
-    """List the policies; none if their CRD is not installed."""
+    """List the MaintenancePolicies. The list is empty if their CRD is not installed."""
     found = []
     for raw in await listed(session, resources.MAINTENANCE_POLICY, optional=True):
         stored = msgspec.json.decode(raw, type=MaintenancePolicyObject)
@@ -60,7 +60,7 @@ async def read_policies(session: Session) -> list[StoredPolicy]:
 
 
 def print_policies(printer: Printer, policies: Sequence[StoredPolicy]) -> None:
-    """Print each policy's remaining budget and whether it is open."""
+    """Print each MaintenancePolicy's remaining budget, and whether its windows and freezes allow maintenance now."""
     table = Table(_COLUMNS)
     for stored in policies:
         policy, status = stored

@@ -1,4 +1,7 @@
-"""Reads the operator's rejected writes from its events, which are the only record (CLI-10, JOB-15a, ROL-20a)."""
+"""Finds the operator's writes that the API server rejected (CLI-10, JOB-15a, ROL-20a).
+
+They are read from Kubernetes events, because the cluster has no other record of them.
+"""
 
 import re
 from collections.abc import Mapping
@@ -27,7 +30,7 @@ _SELECTORS: Final = (
     "regarding.kind=NodeWright,regarding.name={cr},type=Warning",
     f"regarding.kind=Node,reason={Code.AUTO_TAINT.value},type=Warning",
 )
-"""Select the events of the NodeWright, and of new nodes that are skipped because tainting them failed (RTR-3)."""
+"""Field selectors for the NodeWright's events, and for events about new nodes that could not be tainted (RTR-3)."""
 
 
 class _Meta(msgspec.Struct, frozen=True, rename="camel"):
@@ -79,7 +82,7 @@ NOTHING: Final = Told()
 
 
 async def refusals(session: Session, cr: str, now: float) -> Told:
-    """Return the recent rejections by node; none if events cannot be read."""
+    """Return the operator's recently rejected writes, by node. The result is empty if events cannot be read."""
     found: dict[str, tuple[float, Reason]] = {}
     try:
         events = [

@@ -21,7 +21,7 @@ _TAINT: Final = re.compile(r"([^\s,=]+)(?:=[^:,\s]*)?:(NoSchedule|NoExecute|Pref
 
 
 def command_for(reason: Reason, *, cr: str, node: str, package: str) -> str:
-    """Return a command that shows details or unblocks the node. Every reason has one."""
+    """Return a command that shows details or unblocks the node. There is a command for every reason."""
     return reason.command or _COMMANDS.get(reason.code, _show)(cr, node, package, reason)
 
 
@@ -32,7 +32,10 @@ def has_work_left(sight: Sight, cr: str, node: str) -> bool:
 
 
 def leaving_command(cr: str, node: str, *, has_work: bool) -> str:
-    """Return the command that shows why a node is not cleaned up. It describes the Jobs or the events (CHG-12)."""
+    """Return a command that shows why a deleted NodeWright has not cleaned up a node yet (CHG-12).
+
+    The command describes the node's Jobs if `has_work` is true, and otherwise shows events.
+    """
     reason = Reason(Code.JOB_TERMINATING if has_work else Code.WRITE_FAILED, "")
     return command_for(reason, cr=cr, node=node, package="")
 
@@ -106,9 +109,10 @@ def _its(kind: str) -> Command:
 
 
 def _other_interrupt(cr: str, node: str, package: str, reason: Reason) -> str:
-    """Return the command that shows the logs of this NodeWright's Job, or describes the other NodeWright's Job.
+    """Return a command that inspects the interrupt that the node is waiting for.
 
-    Running `explain` on the other NodeWright could just point back to this one.
+    If the interrupt belongs to this NodeWright, the command shows its log. If it belongs to another NodeWright, the
+    command describes that NodeWright's Jobs, because `explain` there might only point back to this NodeWright.
     """
     found = _PREDECESSOR.search(reason.text)
     return _its("jobs,pods")(found[1], node, package, reason) if found else _logs(cr, node, package, reason)

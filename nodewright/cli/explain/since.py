@@ -10,14 +10,15 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR
 
 _CONDITIONS: Final[Mapping[Code, str]] = {Code.IGNORED: "NodesIgnored"}
-"""The conditions whose type differs from the reason's code."""
+"""Maps a reason's code to the type of the matching condition, where the two names differ."""
 
 
 def since_of(sight: Sight, cr: CR, name: str, reason: Reason | None) -> float | None:
     """Return when the node started waiting.
 
-    The sources are tried in this order: the reason, its condition, the latest Job, the node's selection for a batch,
-    and the time at which the node or the NodeWright became incomplete.
+    The result is the first of these times that is known: the time in `reason`, the last transition of the matching
+    condition, the creation of the node's latest Job, the node's selection for a batch, and the time at which the node
+    or the NodeWright became incomplete.
     """
     if reason is not None and reason.since is not None:
         return reason.since

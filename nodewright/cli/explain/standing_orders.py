@@ -37,7 +37,7 @@ class _Object(msgspec.Struct, frozen=True):
 
 
 async def with_their_time(session: Session, name: str, held: Sequence[Held]) -> Sequence[Held]:
-    """Return `held` with the time and field manager added for nodes that are paused or disabled."""
+    """Return a copy of `held` in which paused or disabled nodes say when, and by which program, that was requested."""
     code = next((each.code for each in held if each.code in _ORDERS), None)
     if code is None:
         return held

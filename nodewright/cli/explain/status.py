@@ -1,7 +1,7 @@
 """`status`: every NodeWright on one screen, with its progress, its budget and what it is waiting for (CLI-20).
 
-Progress and budgets come from the published status. The reasons are those of `explain`, computed only for the
-NodeWrights that are not complete.
+Progress and budgets come from each NodeWright's status. The reasons for waiting are computed as in `explain`, and only
+for the NodeWrights that are not complete.
 """
 
 import time
@@ -108,7 +108,10 @@ async def _policies_by_name(session: Session, crs: Sequence[NodeWrightObject]) -
 
 
 def _reasons(found: Explanation) -> list[_Reason]:
-    """Return one reason for each code. Conditions repeat the reasons, so they are used only if no node is waiting."""
+    """Summarize why nodes are waiting, with one item for each reason code.
+
+    If no node is waiting, return the NodeWright's conditions instead.
+    """
     by_code: dict[str, list[tuple[str, list[Held]]]] = {}
     for (code, text), members in grouped(found.held).items():
         by_code.setdefault(code, []).append((text, members))

@@ -20,7 +20,7 @@ from nodewright.simulator.report import LOOK_AGAIN_SECONDS, page_of
 
 _HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff"}
 _PAGE_WAIT_SECONDS: Final = 0.3
-"""Reading a large cluster takes seconds, and a browser shows nothing until the page arrives."""
+"""How long to wait for the cluster's data before sending the page without it. A large cluster takes seconds to read."""
 
 Look = Callable[[], Awaitable[dict[str, Any]]]
 """Reads the cluster and returns the page's data."""
@@ -37,7 +37,7 @@ class LivePage:
         self._answered = asyncio.Event()
 
     async def page(self, _: web.Request) -> web.Response:
-        """Serve the page: with the data if the cluster is read quickly, else in its loading state."""
+        """Serve the HTML page. If reading the cluster is slow, send a loading page that fetches the data later."""
         try:
             async with asyncio.timeout(_PAGE_WAIT_SECONDS):
                 return await self._answer(_html)
@@ -84,7 +84,7 @@ def _html(data: dict[str, Any]) -> web.Response:
 
 @contextlib.asynccontextmanager
 async def served(look: Look) -> AsyncIterator[tuple[LivePage, str]]:
-    """Serve the page within the block, and yield it with its URL."""
+    """Run the web server for the duration of the `async with` block, and yield the `LivePage` and its URL."""
     live, token = LivePage(look), secrets.token_urlsafe(16)
     application = web.Application()
     application.add_routes([web.get(f"/{token}/", live.page), web.get(f"/{token}/data", live.data)])

@@ -1,4 +1,4 @@
-"""Reconstructs when a node was cordoned and when it finished, for `report` (WRK-10). The cluster keeps neither time."""
+"""Estimates when a node was cordoned and uncordoned, for `report` (WRK-10). The cluster records neither time."""
 
 from collections.abc import Sequence
 
@@ -21,11 +21,11 @@ def completed_at(cr: str, node: Node) -> float:
 def last_cordon(
     cr: str, spec: NodeWrightSpec, node: Node, picked: float, spans: Sequence[Span]
 ) -> tuple[float, float | None] | None:
-    """Return the start and end of the node's cordon since it was selected for a batch, or None if it had no cordon.
+    """Return when the node was cordoned and uncordoned in its latest batch, or None if it was not cordoned.
 
-    The end is None while the node is still cordoned. The cordon starts after the stages that do not need it. It ends
-    after the last stage that needs it, or after the health checks. If the Jobs are gone, a complete node with an
-    interrupt counts as cordoned from its selection to its completion.
+    The end is None while the node is still cordoned. The start is taken to be the end of the stages that run without a
+    cordon. The end is that of the last stage that needs a cordon, or of the health checks. If the Jobs were deleted, a
+    complete node with an interrupt counts as cordoned from its selection for the batch until its completion.
     """
     spans = [span for span in spans if span.start >= picked]
     is_cordoned = node.metadata.annotations.get(keys.cordon_key(cr)) == "true"

@@ -42,7 +42,10 @@ class Column:
 
 @dataclass(slots=True)
 class Table:
-    """One result. `items[i]` is `rows[i]` for JSON and YAML, and `names[i]` is its object's name for `-o name`."""
+    """A command's result in every output format.
+
+    The three lists run in parallel: `rows` for tables, `items` for JSON and YAML, and `names` for `-o name`.
+    """
 
     columns: Sequence[Column]
     rows: list[Sequence[str]] = field(default_factory=list)
@@ -119,7 +122,7 @@ class Printer:
             self.line(UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", dumped))
 
     def line(self, words: str) -> None:
-        """Print a line on standard output. Control characters are escaped, except the colours that `painted` added."""
+        """Print a line on standard output. Control characters are escaped, except the color codes from `painted`."""
         parts = (part if part in self._painted else printable(part) for part in _PAINTED.split(words))
         sys.stdout.write(f"{''.join(parts)}\n")
 
@@ -157,7 +160,10 @@ class Printer:
             self.line("".join(map(self.painted, cells)))
 
     def painted(self, words: str, *, like: str = "") -> str:
-        """Color a status or state on a terminal, optionally `like` another one. Other text is returned unchanged."""
+        """Color a status or state if the output is a terminal. Other text is returned unchanged.
+
+        With `like`, the text gets the color of that status instead.
+        """
         code = _COLOURS.get(like or words.strip()) if self.flags.colour else None
         if not code:
             return words

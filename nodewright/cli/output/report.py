@@ -1,7 +1,8 @@
-"""`report NAME`: draws the page of `simulate --report` for a real rollout (CLI-12a).
+"""`report NAME`: writes the same HTML page as `simulate --report`, but for a real rollout (CLI-12a).
 
-It uses what the cluster retains: batches in Node annotations, Jobs and their pods until the TTL, and each node's
-current reason. Notes list the data that is no longer available. Nothing is written to the cluster.
+The page is built from what the cluster still has: the batch numbers in Node annotations, the Jobs and pods whose TTL
+has not expired, and the reason why each node is waiting now. Notes on the page list the data that is missing. Nothing
+is written to the cluster.
 """
 
 import asyncio
@@ -48,7 +49,10 @@ _AFTER_A_STAGE: Final = (
     Code.HEALTH_UNKNOWN,
 )
 _AFTER_VERIFYING: Final = (Code.SOAKING, Code.HEALTH_FAILED)
-"""Reasons that follow the health checks. The time between the last stage and such a reason is drawn as verifying."""
+"""The reasons that a node can have only after its health checks have run.
+
+The report shows the time between the node's last stage and the start of such a reason as "verifying".
+"""
 
 
 class _Moments(msgspec.Struct, frozen=True, rename="camel"):
@@ -88,7 +92,11 @@ class _Described(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class Drawing:
-    """A rollout as observed at `seen`, with times relative to `began`. Both are RFC 3339 timestamps."""
+    """A rollout as the report shows it.
+
+    `seen` is when the cluster was read and `began` is when the rollout started, both in RFC 3339. All other times are
+    relative to `began`.
+    """
 
     outcome: Outcome
     timeline: Timeline
@@ -197,7 +205,10 @@ def _add_cordons(
     spans: Mapping[str, Sequence[Span]],
     began: float,
 ) -> None:
-    """Add each node's last cordon. A complete node finishes when its condition changed, as its Jobs may be gone."""
+    """Add each node's most recent cordon to the timeline.
+
+    Also take each complete node's finish time from its Node condition, because its Jobs may have been deleted.
+    """
     for name, picked in picks.items():
         node, track = sight.stores.nodes.get(name), timeline.track(cr.name, name)
         if picked is None or node is None or cr.spec is None:
@@ -229,7 +240,7 @@ def _tell(
     spans: list[Span],
     began: float,
 ) -> None:
-    """Add one node to the timeline: its wait, its selection for a batch, and its Status since its last stage."""
+    """Add one node to the timeline: its stages, when it was selected for a batch, and its current status."""
     timeline.track(cr, node).spans.extend(
         replace(span, start=span.start - began, end=None if span.end is None else span.end - began)
         for span in sorted(spans, key=lambda span: span.start)
@@ -255,7 +266,10 @@ def _tell(
 def _kept_spans(
     sight: Sight, cr: CR, pods: Sequence[KeptPod], nodes: Mapping[str, NodeOutcome]
 ) -> tuple[dict[str, list[Span]], list[str]]:
-    """Return the attempts that Jobs and pods record, by node and in Unix time; and notes on what is missing."""
+    """Return each node's stage attempts, read from Jobs and pods, and notes about attempts that cannot be shown.
+
+    Times are in seconds since the epoch.
+    """
     by_job: dict[str, list[KeptPod]] = {}
     for pod in sorted(pods, key=lambda pod: seconds(pod.metadata.creation_timestamp)):
         by_job.setdefault(owner_uid(pod.metadata), []).append(pod)

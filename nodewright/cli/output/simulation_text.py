@@ -24,7 +24,7 @@ SHOWN: Final = 10
 _DEFAULT: Final = "__default__"
 _REFRESH_SECONDS: Final = 0.1
 _DRAWING_SHARE: Final = 0.05
-"""The share of real time that may be spent on drawing, which counts all nodes each time."""
+"""The largest fraction of real time to spend on redrawing the table. Each redraw has to count all nodes."""
 _ROOMY: Final = 75
 """The minimum terminal width for unabbreviated headings."""
 _STYLES: Final = {
@@ -58,7 +58,7 @@ def span_of_time(seconds: float) -> str:
 
 
 class Lines:
-    """A `Listener` that prints a line for each batch, each tenth of progress, and the first failures."""
+    """A `Listener` that prints a line when a batch begins, at every 10% of progress, and for the first few failures."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
@@ -77,7 +77,7 @@ class Lines:
         """Do nothing: there is nothing to close."""
 
     def began(self, timeline: Timeline) -> None:
-        """Keep the timeline."""
+        """Store the timeline for the other callbacks."""
         self._timeline = timeline
 
     def batch(self, batch: Batch) -> None:
@@ -105,7 +105,7 @@ class Lines:
             self._say(at, f"{cr}: {len(complete)}/{total} nodes complete")
 
     def ended(self, at: float, span: Span) -> None:
-        """Print the first failures."""
+        """Print a failed attempt, unless many have been printed already."""
         if not span.failed:
             return
         self._failures += 1
@@ -115,7 +115,7 @@ class Lines:
             self._say(at, "further failures appear only in the summary")
 
     def applied(self, at: float, file: str) -> None:
-        """Print the edit and reset the progress, since any NodeWright may have new work."""
+        """Print that a `--then` manifest was applied, and restart the progress count, since there may be new work."""
         self._tenths.clear()
         self._say(at, f"applied {file}")
 
@@ -146,25 +146,25 @@ class LiveTable:
         self._live.stop()
 
     def began(self, timeline: Timeline) -> None:
-        """Keep the timeline, and start the real-time clock."""
+        """Store the timeline, and start the real-time clock."""
         self._timeline, self._began = timeline, time.monotonic()
 
     def batch(self, batch: Batch) -> None:
         """Do nothing: the table shows batches."""
 
     def said(self, at: float, cr: str, node: str, saying: Saying) -> None:
-        """Redraw if it is due."""
+        """Redraw the table, unless it was redrawn too recently."""
         self.looked(at)
 
     def ended(self, at: float, span: Span) -> None:
-        """Keep the last failures."""
+        """Remember the most recent failures, to show them with the table."""
         self._left.ended(span)
         if span.failed:
             self._failures = [*self._failures[-2:], span]
         self.looked(at)
 
     def applied(self, at: float, file: str) -> None:
-        """Print the edit above the table."""
+        """Print above the table that a `--then` manifest was applied."""
         self._live.console.print(f"{clock(at):>8}  applied {file}", highlight=False, markup=False)
 
     def looked(self, at: float) -> None:
@@ -230,7 +230,10 @@ def _holding(timeline: Timeline) -> Iterable[Text]:
 
 
 def _by_compartment(timeline: Timeline, cr: str) -> dict[str, dict[str, int]]:
-    """Count each compartment's nodes by Status. Nodes not yet in a batch come from the published counts."""
+    """Count each compartment's nodes by status.
+
+    The number of nodes that are not in a batch yet comes from the NodeWright's status.
+    """
     found: dict[str, dict[str, int]] = {}
     published = timeline.compartments.get(cr, {})
     for track in timeline.tracks.get(cr, {}).values():
@@ -250,7 +253,7 @@ def told(span: Span) -> str:
 
 
 def how_it_ended(outcome: str) -> str:
-    """Describe an outcome from the ledger, such as `failed (exit code 1)` for `failed:1`."""
+    """Put an attempt's recorded outcome into words. For example, `failed:1` becomes `failed (exit code 1)`."""
     kind, _, detail = outcome.partition(":")
     return {
         "failed": f"failed (exit code {detail})",
@@ -298,10 +301,10 @@ def print_line(console: Console, text: str, *, style: str = "") -> None:
 
 
 def _budget(one: BudgetOutcome) -> str:
-    """Describe a budget's effect: `PodDisruptionBudget prod/web held 3 nodes for up to 2m 30s: node-1, ...`."""
+    """Describe which drains a PodDisruptionBudget blocked, and for how long."""
     nodes, took = counted(len(one.nodes), "node"), span_of_time(one.seconds)
-    still = f"; it still holds {shortened(one.still, SHOWN)}" if one.still else ""
-    return f"PodDisruptionBudget {one.name} held {nodes} for up to {took}: {shortened(one.nodes, SHOWN)}{still}"
+    still = f"; it still blocks {shortened(one.still, SHOWN)}" if one.still else ""
+    return f"PodDisruptionBudget {one.name} blocked {nodes} for up to {took}: {shortened(one.nodes, SHOWN)}{still}"
 
 
 def _print_cr(console: Console, cr: CrOutcome) -> None:
@@ -335,7 +338,7 @@ def _print_cr(console: Console, cr: CrOutcome) -> None:
 
 
 def _batch_count(cr: CrOutcome) -> str:
-    """Return `, 3 batches`, `, rolling`, both, or nothing if no node has started."""
+    """Return a suffix for the summary, such as `, 3 batches` or `, rolling`. It is empty if no node has started."""
     together = dict(cr.refills.together)
     recorded = sum(batch.compartment not in (*cr.refills.rolling, *together) for batch in cr.batches)
     count = recorded + sum(map(len, together.values()))
@@ -344,7 +347,10 @@ def _batch_count(cr: CrOutcome) -> str:
 
 
 def _batch_lines(cr: CrOutcome) -> Iterable[str]:
-    """Yield the batch sizes of each compartment, unless there is only one and its batches are uniform."""
+    """Yield a line with the batch sizes of each compartment.
+
+    Yield nothing if there is only the default compartment and its batches, apart from the last, have the same size.
+    """
     together = dict(cr.refills.together)
     varied = len(set(cr.sizes.get(_DEFAULT, ())[:-1])) > 1  # a policy's default can have a strategy
     for compartment, recorded in cr.sizes.items() if varied or together or set(cr.sizes) - {_DEFAULT} else ():
@@ -356,7 +362,10 @@ def _batch_lines(cr: CrOutcome) -> Iterable[str]:
 
 
 def cost_lines(cr: CrOutcome) -> list[str]:
-    """Describe the rollout's cost and how to reduce it (WRK-10). The result is empty if no node has started."""
+    """Describe how long nodes were out of service, the ideal duration, and how to speed the rollout up (WRK-10).
+
+    The result is empty if no node has started.
+    """
     cost = cr.cost
     if not cost.ideal:
         return []
@@ -364,7 +373,7 @@ def cost_lines(cr: CrOutcome) -> list[str]:
     if cost.most_out_of_service:
         hours, most = cost.out_of_service / 3600, counted(cost.most_out_of_service, "node")
         down = f"Out of service: {hours:.2f} node-hours, at most {most} at the same time."
-    ratio = f"; it took {cr.finished_at / cost.ideal:.2f} times as long" if cr.finished_at else ""
+    ratio = f"; the rollout took {cr.finished_at / cost.ideal:.2f} times as long" if cr.finished_at else ""
     return [down, f"Ideal duration for its budget: {span_of_time(cost.ideal)}{ratio}.", *cost.advice]
 
 

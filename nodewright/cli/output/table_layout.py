@@ -36,7 +36,7 @@ def _total(widths: Sequence[int], gap: int) -> int:
 
 
 def _narrowed(heads: Sequence[Row], rows: Sequence[Row], width: int, gap: int) -> list[int]:
-    """Return column widths that fit, found by narrowing the widest columns; an empty list if there are none."""
+    """Shrink the widest columns until the table fits, and return the widths. Return an empty list if it cannot fit."""
     widths = [max(map(len, column)) for column in zip(*heads, *rows, strict=True)]
     least = [max(map(_narrowest, column)) for column in zip(*rows, strict=True)]
     for head in heads:

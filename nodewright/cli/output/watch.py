@@ -1,7 +1,8 @@
-"""`watch [NAME]`: shows a live rollout, with bars per compartment, batch, failures, rate and time left (CLI-12).
+"""`watch [NAME]`: shows the progress of rollouts as they run (CLI-12).
 
-It polls the NodeWrights, so it recovers from a lost connection by itself. On a terminal it redraws in place at the
-current width; otherwise it prints a line for each change.
+The output has a progress bar for each compartment, the current batch, failures, the rate and the time left. The command
+polls the NodeWrights, so it recovers from a lost connection by itself. On a terminal it redraws in place. Otherwise it
+prints a line for each change.
 """
 
 import asyncio
@@ -47,7 +48,7 @@ class Pace:
     complete: int | None = None
 
     def add(self, now: float, complete: int) -> None:
-        """Add a poll. Samples older than the window are dropped, and all of them if the count falls."""
+        """Record the number of complete nodes. Drop samples older than `WINDOW`, or all samples if the number fell."""
         if self.complete is not None and complete < self.complete:
             self.samples.clear()
         elif self.complete is not None and complete > self.complete:
@@ -67,7 +68,7 @@ class Pace:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A NodeWright at one poll."""
+    """A NodeWright's status as one poll returned it."""
 
     name: str
     generation: int
@@ -189,7 +190,10 @@ class Screen:
 
 
 def sentence(view: View, pace: Pace) -> str:
-    """Describe a rollout in one line. Changes after the first parenthesis do not cause a new line."""
+    """Describe a rollout in one line.
+
+    The rate and the time left come last, in parentheses. `Screen` ignores that part when it checks for a change.
+    """
     complete, total = view.counts
     parts = [f"{view.name}: {view.status.status or 'unknown'}, {complete}/{total} nodes complete"]
     batches = [value.batch_state.current_batch for value in view.status.compartment_statuses.values()]

@@ -133,7 +133,7 @@ def test_the_old_operator_can_be_put_back_while_its_keys_say_what_is_on_the_host
     [
         (STATE.replace("config", "apply"), True, "stages ran on 1 node since"),
         (STATE, False, "no longer exists"),
-        (None, True, "the old keys are missing on 1 node (node n2)"),
+        (None, True, "the old annotations are missing on 1 node (node n2)"),
     ],
 )
 def test_and_not_when_it_would_run_something_again(world: World, ours: str | None, there: bool, why: str) -> None:

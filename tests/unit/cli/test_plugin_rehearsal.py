@@ -100,8 +100,8 @@ def test_a_budget_that_lets_no_pod_go_holds_the_copy_too(rehearsal: Rehearsal) -
     workload(rehearsal.world, "gpu-1", needed=0)
     played = rehearsal.play(packages={"tuning": REBOOT})
     assert played.code == 1
-    assert "PodDisruptionBudget default/web-gpu-2 held 1 node" in played.out
-    assert "it still holds gpu-2" in played.out
+    assert "PodDisruptionBudget default/web-gpu-2 blocked 1 node" in played.out
+    assert "it still blocks gpu-2" in played.out
     assert "default/web-gpu-1" not in played.out
 
 

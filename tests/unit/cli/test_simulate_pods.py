@@ -71,9 +71,9 @@ def test_a_budget_that_never_gives_way_is_what_the_rollout_is_stuck_at(manifest:
     file.write_text(workloads(least=2))
     done = simulate(manifest, "--nodes", "4", "--pods-from", str(file))
     assert done.returncode == 1
-    said = "PodDisruptionBudget prod/web held 2 nodes for up to "
+    said = "PodDisruptionBudget prod/web blocked 2 nodes for up to "
     assert said in done.stdout
-    assert "; it still holds node-0001, node-0002" in done.stdout
+    assert "; it still blocks node-0001, node-0002" in done.stdout
     assert "DrainBlocked: 2/4 nodes blocked draining" in done.stdout
 
 
@@ -104,7 +104,7 @@ def test_pods_that_are_not_ready_block_the_drain_as_they_do_in_the_cluster(manif
         pod["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
     done = simulate(manifest, "--nodes", "3", "--pods-from", "-", "--within-hours", "0.2", stdin=json.dumps(export))
     assert done.returncode == 1
-    assert "; it still holds node-0001, node-0002" in done.stdout
+    assert "; it still blocks node-0001, node-0002" in done.stdout
 
 
 def test_replacements_go_to_tainted_nodes_that_they_tolerate(manifest: str, tmp_path: Path) -> None:
