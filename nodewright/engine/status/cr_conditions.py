@@ -282,13 +282,13 @@ def _budget_used_up(result: PassResult) -> str:
     if not failed:
         return ""
     reasons = {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
-    first, *rest = (
+    sentences = [
         *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
         *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
         "the rollout continues when such a node completes",
         f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
-    )
-    return ". ".join([first, *(text[0].upper() + text[1:] for text in rest)])
+    ]
+    return ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
 
 
 def _without_configmaps(result: PassResult) -> Wanted | None:
