@@ -39,7 +39,7 @@ def may_be_rebooting(job: Job) -> bool:
 
 def is_rebooting(job: Job, node: Node, settings: PlanSettings) -> bool:
     """Whether this reboot Job has succeeded but the node has not come back yet. Any NodeWright may own the Job."""
-    return bool(settings.reboot_confirm_timeout) and may_be_rebooting(job) and _back_since(job, node) is None
+    return bool(settings.reboot_confirm_timeout) and may_be_rebooting(job) and back_since(job, node) is None
 
 
 def reboot_deadline(settings: PlanSettings, node: Node, view: JobView) -> tuple[float, str] | None:
@@ -63,7 +63,7 @@ def _follow(node: Node, entries: NodeState, view: JobView) -> JobView:
     job = view.job
     if not job.metadata.annotations.get(keys.BOOT_ID):
         return view
-    back = _back_since(job, node)
+    back = back_since(job, node)
     failed = job.condition("Failed")
     if failed is not None and failed.reason == "DeadlineExceeded":
         # The host went down before its kubelet could report the Job's success, and stayed down past the deadline.
@@ -86,7 +86,7 @@ def _shown_as(view: JobView, verdict: Verdict, reboot: Reboot | None, *condition
     return replace(view, job=job, evidence=replace(view.evidence, verdict=verdict, failing=False), reboot=reboot)
 
 
-def _back_since(job: Job, node: Node) -> float | None:
+def back_since(job: Job, node: Node) -> float | None:
     """Return when the node became Ready, or None unless it is Ready with a different boot ID than the Job's."""
     boot_id = node.status.node_info.boot_id
     return _ready_since(node) if boot_id and boot_id != job.metadata.annotations.get(keys.BOOT_ID) else None

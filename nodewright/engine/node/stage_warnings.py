@@ -11,6 +11,7 @@ from nodewright.api import keys
 from nodewright.engine.node.evidence import Verdict, waiting
 from nodewright.engine.node.job_views import JobView, Reboot, described
 from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.reboots import back_since
 from nodewright.model.node_state import Stage
 from nodewright.model.objects import Job, Node, ObjectMeta, Pod
 from nodewright.model.reason import Code
@@ -191,8 +192,10 @@ def needs_fresh_job(node: Node, view: JobView, now: float) -> tuple[bool, float 
     """Return whether to replace a resumed Job, and when to check again (JOB-15a).
 
     A Job is replaced if it has had no pod for two minutes although its node is Ready. Pods that failed before the Job
-    was suspended are ignored.
+    was suspended are ignored. A Job that has passed its deadline is kept, because its stage has failed (JOB-6).
     """
+    if view.job.condition("FailureTarget") is not None:
+        return False, None
     resumed = next((c for c in view.job.status.conditions if c.type == "Suspended" and c.status == "False"), None)
     if resumed is None or view.job.spec.suspend or view.job.finished or view.job.status.active:
         return False, None
@@ -200,6 +203,9 @@ def needs_fresh_job(node: Node, view: JobView, now: float) -> tuple[bool, float 
     if awaited is None or any(seconds(pod.metadata.creation_timestamp) >= since for pod in view.pods):
         return False, None
     ready = next((c.status for c in node.status.conditions if c.type == "Ready"), "Unknown")
+    if view.job.metadata.annotations.get(keys.BOOT_ID):
+        # A node that has just rebooted needs time to end the old pod. A new Job would reboot it again (SAF-5).
+        awaited = max(awaited, back_since(view.job, node) or awaited)
     due = awaited + RESUME_GRACE_SECONDS
     if now < due:
         return False, due

@@ -161,6 +161,30 @@ def test_a_job_that_failed_at_its_deadline_counts_only_if_the_node_came_back_aft
     assert world.status("n1") == ("erroring" if is_back_in_time else "complete")
 
 
+@pytest.mark.parametrize("is_past_deadline", [False, True])
+def test_a_reboot_that_was_paused_and_resumed_is_not_replaced_when_its_node_returns(is_past_deadline):
+    """SAF-5, JOB-15a: the Job got no pod while the node was down, and a new Job would reboot the node again."""
+    world = World("n1")
+    world.boot("n1", "old")
+    world.outcomes[REBOOT] = "hang"
+    world.cr(packages=kernel())
+    world.run()
+    world.boot("n1", "old", ready="Unknown")
+    for pause in ("true", None):
+        world.order(pause=pause)
+        world.settle()
+    job = world.job(REBOOT).metadata
+    world.now += 600
+    if is_past_deadline:
+        world.fail_target(job.name, "DeadlineExceeded")
+    world.settle()
+    world.boot("n1", "new")
+    world.now += 600 if is_past_deadline else 1
+    world.settle()
+    after = world.job(REBOOT).metadata
+    assert (after.uid, after.deletion_timestamp) == (job.uid, None)
+
+
 def test_without_a_stage_timeout_a_node_that_stays_away_is_reported():
     """SAF-5, JOB-15b."""
     world = shutting_down(stage_timeout=None)
