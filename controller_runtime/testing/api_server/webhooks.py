@@ -63,9 +63,10 @@ _KNOWN: Final[Mapping[str, Condition]] = {
 
 
 def condition_of(expression: str) -> Condition | None:
-    """Return the condition for a known expression, ignoring whitespace; None for any other.
+    """Return a function that evaluates a CEL match condition, or None if the expression is not supported.
 
-    Known are `true`, `false`, "the spec changes", and "the spec or one of these annotations changes".
+    Four expressions are supported: `true`, `false`, a test for a changed spec, and a test for a changed spec or changed
+    annotations.
     """
     tidied = " ".join(expression.split())
     by_annotations = _OR_ANNOTATIONS.fullmatch(tidied)

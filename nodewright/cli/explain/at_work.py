@@ -1,8 +1,8 @@
 """Determines whether an operator is running (CLI-10).
 
-This module reads the operator's Lease, and also checks whether nodes that need an update receive it. The Lease alone is
-not enough: an operator that never started, or runs without `LEADER_ELECT`, has no Lease. A Lease may also look expired
-only because this machine's clock is wrong.
+This module reads the operator's Lease, and also checks whether the operator makes the writes that are due. The Lease
+alone is not enough: an operator that never started, or runs without `LEADER_ELECT`, has no Lease. A Lease may also look
+expired only because this machine's clock is wrong.
 """
 
 import asyncio

@@ -30,8 +30,8 @@ def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
     texts = [
         f"{versions or 'none of the packages'} ({counted(n, 'node')})" for versions, n in found.most_common(_SHOWN)
     ]
-    back = "; to roll back, apply the earlier manifest" if any(found) else ""
-    return {EARLIER_VERSIONS: f"the untouched nodes still have {'; '.join(texts)}{back}"}
+    back = ". To roll back, apply the earlier manifest" if any(found) else ""
+    return {EARLIER_VERSIONS: f"the nodes that this rollout has not changed still have {'; '.join(texts)}{back}"}
 
 
 def _installed(cr: CR, node: Node) -> str:

@@ -71,8 +71,8 @@ def _message(view: BudgetView) -> str:
             f"the operator cannot list the PodDisruptionBudgets in {meta.namespace}; check its log and its ClusterRole"
         )
     return (
-        f"the reboot would violate the pod's disruption budget ({PDB} {meta.key}), "
-        "and the pod is not evicted unless drainConfig.evictSystemPods is true"
+        f"the reboot would violate the pod's disruption budget ({PDB} {meta.key}). "
+        "The drain evicts system pods only if drainConfig.evictSystemPods is true"
     )
 
 

@@ -114,7 +114,7 @@ class DomainMetrics(Collector):
         self._config_held[cr_name] = [((package,), changed) for package, changed in sorted(config.items())]
 
     def defer(self, cr_name: str, since: float | None) -> None:
-        """Set when the longest wait for protected pods began (WRK-8). None removes the series."""
+        """Record the start time of the longest wait for protected pods (WRK-8). None removes the series."""
         self._oldest_hold[cr_name] = since
 
     def names(self) -> list[str]:

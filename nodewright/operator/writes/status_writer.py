@@ -1,7 +1,8 @@
 """Writes the status of NodeWrights as patches, at a limited rate (CON-6).
 
-A change of phase or batch is written within a second. Other changes are written less often the larger the status is.
-Only the newest `StatusDraft` of a NodeWright is kept, and the full status is built from it only when a write is due.
+A change of phase, batch or generation is written within a second. For other changes, the interval between writes grows
+with the size of the status. Only the newest `StatusDraft` of a NodeWright is kept, and the full status is built from it
+only when a write is due.
 """
 
 import logging
