@@ -75,7 +75,7 @@ def test_uninstall_shows_its_effects_and_changes_one_field(one):
     before = one.cr_now()["spec"]
     done = one.run("package uninstall tuning", stdin="y\n")
     assert done.code == 0
-    for effect in ("tuning 1.0.0 from 1 node", "reboot interrupt", "installed again: drivers", "in your manifest too"):
+    for effect in ("tuning 1.0.0 from 1 node", "reboot interrupt", "reinstalled: drivers", "in your manifest too"):
         assert effect in done.err
     before["packages"]["tuning"]["uninstall"]["apply"] = True
     assert one.cr_now()["spec"] == before
