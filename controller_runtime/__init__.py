@@ -1,4 +1,7 @@
-"""A controller runtime for Kubernetes: a live, read-only cache of part of a cluster, and one reconcile call per key.
+"""A library for writing Kubernetes controllers.
+
+It keeps a live, read-only cache of cluster objects, and calls your reconcile function when an object changes. Objects
+are identified by a key: `name` or `namespace/name`.
 
 It provides the API machinery (client, watch, cache, queue, controller, leader election, events) and does not depend on
 the operators that use it. The layers are, from the bottom: clock, transport, watch, cache, queue, controller, manager.

@@ -1,7 +1,7 @@
-"""Exponential backoff as a value, shared by code that retries and code that reports the next retry.
+"""Computes exponential backoff delays, for code that retries and for code that reports the time of a retry.
 
-This module has no dependencies, so code that must not import the runtime can use it. `queue.Backoff` (for keys) and
-`watch.WatchBackoff` (for watches) build on it and add jitter.
+This module has no dependencies, so code that must not import the rest of the runtime can use it. `queue.Backoff` (for
+reconciles) and `watch.WatchBackoff` (for watches) build on it and add jitter.
 """
 
 import math

@@ -26,7 +26,7 @@ class Clock(Protocol):
         """Return the current time as an aware UTC datetime. It can jump, so do not measure durations with it."""
 
     async def sleep(self, seconds: float) -> None:
-        """Wait for `seconds` of `monotonic` time; zero yields to other tasks."""
+        """Wait for `seconds`, as measured by `monotonic`. With zero seconds, just yield to other tasks."""
 
 
 class SystemClock:

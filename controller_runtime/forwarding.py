@@ -2,11 +2,11 @@
 
 `forward(table)` takes rows of two forms:
 
-- `"old.module": "new.module"`. The row of a package covers its submodules too, unless they have their own rows.
-- `"old.module:Name": "new.module:Name"`, for a name that did not stay with the rest of its module.
+- `"old.module": "new.module"`. A row for a package also applies to its submodules, unless they have their own rows.
+- `"old.module:Name": "new.module:Name"`, for a single name that moved out of its module.
 
-A new path may have moved again. Nothing is imported until an old path is used. Every program loads this module, so
-it uses only a small part of the standard library and runs on Python 3.9.
+If a new path has itself moved, that move is followed too. Nothing is imported until an old path is used. Every program
+loads this module, so it uses only a small part of the standard library and runs on Python 3.9.
 """
 
 from __future__ import annotations
@@ -54,9 +54,9 @@ def _message(old: str, new: str) -> str:
 
 
 def _add_moved_names(module: ModuleType, rest: ModuleType | None = None) -> None:
-    """Keep the names that moved out of `module` accessible on it.
+    """Make the names that moved out of `module` still work as attributes of `module`.
 
-    If the whole module moved, `rest` is the new module, which provides all other names.
+    If the module itself has moved too, `rest` is the module at its new path. All other names are looked up there.
     """
 
     def look_up(name: str) -> Any:
@@ -110,7 +110,10 @@ class _MovedModule:
 
 
 class _ModuleWithMovedNames:
-    """Wraps the `loader` of a module that has not moved, so that names that moved out of the module still resolve."""
+    """An import loader for a module that still exists, but from which some names have moved elsewhere.
+
+    It wraps the module's real `loader` and makes the moved names still work as attributes of the module.
+    """
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader

@@ -1,8 +1,8 @@
 """Garbage collector tuning for a process with large caches.
 
-A collection blocks the event loop while it scans its generation. Cached objects are long-lived and have no cycles, so
-the young generations are kept small. The oldest generation grows with the cluster and is collected when the process is
-idle.
+A garbage collection blocks the event loop while it scans objects. Cached objects are long-lived and have no reference
+cycles, so this module keeps the collector's young generations small, which makes them quick to scan. The oldest
+generation grows with the cluster and is collected when the process is idle.
 """
 
 import asyncio

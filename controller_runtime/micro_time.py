@@ -1,10 +1,10 @@
-"""Kubernetes' MicroTime, for Leases and Events."""
+"""Formats timestamps as the Kubernetes `MicroTime` type, which Leases and Events use."""
 
 from datetime import UTC, datetime
 
 
 def micro_time(moment: datetime) -> str:
-    """Format in UTC with six fractional digits and `Z`.
+    """Format `moment` in UTC with six fractional digits, such as `2026-01-02T03:04:05.000000Z`.
 
     Plain `isoformat` omits the digits when the microseconds are zero (trap 32).
     """

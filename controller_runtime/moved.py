@@ -1,4 +1,4 @@
-"""The old import paths of this package and where they lead; `forwarding` explains the rows. Rows are never removed."""
+"""Maps the old import paths of this package to the new ones. See `forwarding` for the format. Never remove a row."""
 
 from controller_runtime.forwarding import forward
 

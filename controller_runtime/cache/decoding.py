@@ -13,7 +13,7 @@ T = TypeVar("T", bound=KubeObject)
 
 
 class Undecodable(msgspec.Struct, frozen=True):
-    """An object that does not match its type but has readable metadata."""
+    """Stands in for an object that could not be decoded into its struct type. Contains its metadata and the error."""
 
     metadata: ObjectMeta
     error: str = ""
@@ -86,8 +86,8 @@ class ObjectDecoder(Generic[T]):
 def same_but_version(type_: type[T]) -> Callable[[T, T], bool]:
     """Return a function that compares two objects of `type_`, ignoring `metadata.resourceVersion`.
 
-    A write that changes only fields that `type_` does not declare, such as a node's heartbeat, leaves the objects
-    equal.
+    Only the fields that `type_` declares are compared. For example, if a Node type omits the heartbeat time, two
+    versions of a Node that differ only in that time are equal.
     """
     body = _fields(type_, without="metadata")
     metadata = _fields(type(_metadata_of(type_)), without="resource_version")
@@ -99,9 +99,10 @@ def same_but_version(type_: type[T]) -> Callable[[T, T], bool]:
 
 
 def _fields(type_: type[Any], *, without: str) -> Callable[[Any], object]:
-    """Return a function that reads all fields of a struct except `without`, for comparing two structs.
+    """Return a function that reads all fields of a struct except the field named `without`.
 
-    The fields are in reverse order, because the status is declared last and differs most often.
+    The result is used to compare two structs. The fields are read in reverse order, because the status is declared last
+    and differs most often.
     """
     names = [field.name for field in reversed(msgspec.structs.fields(type_)) if field.name != without]
     return attrgetter(*names) if names else lambda _: None

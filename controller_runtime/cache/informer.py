@@ -1,4 +1,7 @@
-"""The informer, which keeps a store of one kind up to date. It runs a reflector and restarts it after a failure."""
+"""The informer, which keeps a `Store` up to date with the objects of one kind.
+
+A `Reflector` does the listing and watching. The informer restarts the reflector if it fails.
+"""
 
 import asyncio
 import logging
@@ -24,10 +27,12 @@ T = TypeVar("T", bound=KubeObject)
 
 
 class Informer(Generic[T]):
-    """Keeps `store` up to date while `run` runs. The last known objects stay readable while the server is unreachable.
+    """Lists and watches one resource, and keeps the objects in `store` up to date while `run` is running.
 
-    With `optional`, a resource that is not served is logged at debug level only. With `gather`, events that arrive in
-    quick succession are processed together, a few milliseconds late.
+    The last known objects stay readable while the API server is unreachable.
+
+    If `optional` is true, a resource that is not installed is logged at debug level instead of as a warning. If
+    `gather` is true, events that arrive in quick succession are processed together, a few milliseconds late.
     """
 
     def __init__(
@@ -71,7 +76,7 @@ class Informer(Generic[T]):
 
     @property
     def quarantined(self) -> frozenset[str]:
-        """The keys of objects whose newest version cannot be decoded (trap 50).
+        """The keys (`name` or `namespace/name`) of the objects whose newest version cannot be decoded (trap 50).
 
         The store keeps the last readable version of such an object, if there was one.
         """

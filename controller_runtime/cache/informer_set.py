@@ -1,8 +1,8 @@
-"""A changing set of informers, one for each requested key. For example, each informer watches one node's pods.
+"""Runs a changing set of informers, for example one per node to watch the pods of that node.
 
-At most `limit` informers run concurrently. Further keys wait until an informer stops, or until one is suspended to let
-them run. When a key is no longer requested, its store is discarded immediately and its watch ends. The caller supplies
-the task group.
+Each informer is identified by a string key, such as the node's name. At most `limit` informers run concurrently. The
+others wait until a running informer stops or is suspended. When the caller no longer requests a key, the watch for that
+key ends and its store is discarded immediately. The caller supplies the task group.
 """
 
 import itertools
@@ -24,7 +24,7 @@ T = TypeVar("T", bound=KubeObject)
 TURN_SECONDS = 30.0
 """How often running informers are swapped for waiting ones, and the minimum time that a synced informer runs."""
 _SHARE_OF_A_TURN: Final = 5
-"""Each swap suspends at most `limit` divided by this number of informers, because a start costs a list and a watch."""
+"""At most `limit // _SHARE_OF_A_TURN` informers are swapped at a time, because each start costs a list and a watch."""
 
 
 @dataclass(slots=True, eq=False)
@@ -35,11 +35,14 @@ class _Running(Generic[T]):
 
 
 class InformerSet(Generic[T]):
-    """Runs an informer for each requested key, between `start` and `stop`.
+    """Runs one informer for each key (such as a node name) that is passed to `want`, between `start` and `stop`.
 
-    `make` builds a key's informer and subscribes its handlers. `synced` is called when a key's initial list is
-    complete. While other keys are waiting, `rests` decides whether a key's informer can be suspended to let a waiting
-    key run. If `rests` returns True, the key's store is discarded immediately.
+    The constructor takes three callbacks, which each receive a key:
+
+    - `make` builds the key's informer and subscribes handlers to it.
+    - `synced` is called when the informer's initial list is complete.
+    - `rests` returns whether the informer may be suspended, so that a waiting informer can run. It is called only while
+      more than `limit` informers are needed. If it returns True, the informer's store is discarded immediately.
     """
 
     def __init__(
@@ -61,12 +64,12 @@ class InformerSet(Generic[T]):
         self._running: dict[str, _Running[T]] = {}
 
     def start(self, group: TaskGroup) -> None:
-        """Start the informers as tasks of `group`. Informers for keys that are requested later run there too."""
+        """Start the informers as tasks of `group`. Informers that `want` requests afterwards also run in `group`."""
         self._group = group
         self._fill()
 
     def stop(self) -> None:
-        """Cancel all watches and forget all keys."""
+        """Cancel all informers and forget which ones were requested."""
         self._group = None
         self._takes_turns = False
         self._wanted.clear()
@@ -75,7 +78,11 @@ class InformerSet(Generic[T]):
             self._end(key)
 
     def want(self, keys: Collection[str]) -> None:
-        """Watch exactly these keys. Keys beyond `limit` wait, and start in the order in which they were requested."""
+        """Run one informer for each of `keys`, and stop all other informers.
+
+        If more than `limit` informers are needed, the excess ones wait. They start in the order in which
+        they were requested.
+        """
         gone = [key for key in self._wanted if key not in keys]
         for key in gone:
             del self._wanted[key]
@@ -86,7 +93,7 @@ class InformerSet(Generic[T]):
         self._fill()
 
     def store(self, key: str) -> Store[T] | None:
-        """Return the store of a key, or None if its informer is not running or has not synced."""
+        """Return the store of the informer for `key`, or None if that informer is not running or has not synced."""
         running = self._running.get(key)
         return running.informer.store if running is not None and running.informer.store.synced else None
 
@@ -106,7 +113,7 @@ class InformerSet(Generic[T]):
             self._group.start_soon(self._watch, key, running, name=f"watch {key}")
 
     async def _take_turns(self) -> None:
-        """Periodically suspend some running informers and start waiting ones, until no key is waiting."""
+        """Periodically suspend some running informers so that waiting informers can start, until none waits."""
         _logger.info(
             "%d watches are needed, but only %d can run at a time; rotating them", len(self._wanted), self._limit
         )

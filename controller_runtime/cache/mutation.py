@@ -23,7 +23,7 @@ class MutationDetector(Generic[T]):
         store.subscribe(self._note)
 
     def mutated(self) -> list[str]:
-        """Return the sorted keys of the objects that were modified in place."""
+        """Return the keys of the cached objects that were modified in place, in sorted order."""
         return sorted(
             item.metadata.key
             for item in self._store.values()

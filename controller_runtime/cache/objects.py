@@ -44,7 +44,7 @@ class ObjectMeta(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
     @property
     def key(self) -> str:
-        """`name`, or `namespace/name`: the object's key in a `Store` and in queues."""
+        """The key that identifies the object in a `Store` and in work queues: `name` or `namespace/name`."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
@@ -77,7 +77,7 @@ class Metadata(Protocol):
 
     @property
     def key(self) -> str:
-        """`name`, or `namespace/name`."""
+        """The key that identifies the object: `name` if it is cluster-scoped, otherwise `namespace/name`."""
 
 
 class KubeObject(Protocol):

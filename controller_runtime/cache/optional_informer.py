@@ -57,8 +57,8 @@ class Definition(msgspec.Struct, frozen=True):
 class OptionalInformer(Generic[T]):
     """Watches the objects of a custom resource whenever its CRD is installed and served.
 
-    At other times, `informer.store` is empty. `tell` is called when the objects have been listed, and when the kind is
-    no longer served.
+    At other times, `informer.store` is empty. The callback `tell` is called after the objects have been listed, and
+    again when the API server stops serving the kind.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class OptionalInformer(Generic[T]):
         )
         self._moved = asyncio.Event()
         self.looked = asyncio.Event()
-        """Set when the store is complete for the first time."""
+        """Set once the objects have been listed for the first time, or the kind is found not to be served."""
         self._read = False
         self._tell = tell
         self._definitions.store.subscribe(lambda _change: self._moved.set())
@@ -91,15 +91,15 @@ class OptionalInformer(Generic[T]):
 
     @property
     def known(self) -> bool:
-        """Whether the store is complete: the objects were listed, or the kind is not served."""
+        """Whether the store reflects the cluster: either the objects have been listed, or the kind is not served."""
         return self._definitions.store.synced and (self._read or not self.served)
 
     async def wait_synced(self) -> None:
-        """Wait until the store is complete for the first time."""
+        """Wait until the objects have been listed for the first time, or the kind is found not to be served."""
         await self.looked.wait()
 
     async def run(self) -> None:
-        """Watch until cancelled."""
+        """Watch the CRD, and also the custom resource's objects while the kind is served. Run until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._definitions.run(), name=f"watch of CRD {self._name}")
             await self._definitions.wait_synced()

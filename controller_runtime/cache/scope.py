@@ -1,8 +1,9 @@
-"""Evaluates an informer's selectors against a single object.
+"""Checks whether an object matches an informer's namespace and selectors.
 
-A write can move an object out of the informer's scope, or create one outside it. The watch then sends DELETED or
-nothing, so the store checks the scope before it accepts the response to a write (trap 37). Field selectors other than
-name and namespace cannot be evaluated here and always match.
+After a write, an object may not match the selectors. The watch then sends DELETED, or nothing if the object is new. The
+store therefore checks the selectors before it caches the object that a write returned (trap 37).
+
+Field selectors other than name and namespace cannot be evaluated here and always match.
 """
 
 import re
@@ -17,7 +18,9 @@ _EQUAL = re.compile(r"^(?P<key>[^=!\s]+)\s*(?P<how>==|=|!=)\s*(?P<value>[^=!\s]*
 
 
 def scope(namespace: str | None, label_selector: str | None, field_selector: str | None) -> Check | None:
-    """Return a function that tests metadata against the namespace and selectors, or None if they select everything.
+    """Return a function that tests whether an object's metadata matches the namespace and the selectors.
+
+    Return None if the namespace and the selectors are all empty, so that every object matches.
 
     Raises:
         ValueError: a selector is invalid.

@@ -1,10 +1,12 @@
-"""The store: the last known state of each object of one kind, with indexes.
+"""The store: an in-memory cache of the last known state of each object of one kind, with indexes.
 
-All methods are synchronous, so no other task runs between the update of objects and indexes and the handler calls (trap
-17). Updates come from the watch (`replace`, `apply`, `remove`) and from the responses to writes and live reads
-(`observe`, `observe_deleted`), in any order. The store orders them by comparing resource versions as integers, which
-the API guarantees since 1.35. Each key keeps its newest version, and a late update cannot restore a deleted UID (trap
-36).
+All methods are synchronous. No other task can therefore run while the store updates its objects and indexes and calls
+its handlers (trap 17).
+
+Updates come from two sources, in any order: the watch (`replace`, `apply`, `remove`), and the API server's responses to
+writes and direct reads (`observe`, `observe_deleted`). The store orders updates by comparing their resource versions as
+integers, which Kubernetes guarantees to work since 1.35. It keeps the newest version of each object, and a late update
+cannot restore a deleted object (trap 36).
 """
 
 import logging
@@ -27,14 +29,17 @@ _NOTHING: tuple[()] = ()
 
 
 class Change(msgspec.Struct, Generic[T], frozen=True):
-    """A change to one key. An add has no `old`, a delete has no `new`, and an update has both, with the same UID."""
+    """A change to one cached object.
+
+    `old` is None if the object was added, and `new` is None if it was deleted. In an update, both have the same UID.
+    """
 
     old: T | None
     new: T | None
 
 
 class Index(Generic[T]):
-    """Groups objects by the values that a function returns for them."""
+    """A lookup table for the objects in a store. A function computes the values under which each object is listed."""
 
     def __init__(self, function: Callable[[T], Iterable[str]]) -> None:
         self._function = function
@@ -46,7 +51,10 @@ class Index(Generic[T]):
         return self._keys.keys()
 
     def bucket(self, value: str, objects: Mapping[str, T]) -> tuple[T, ...]:
-        """Return the objects with this index value, sorted by key. The tuple is reused until its contents change."""
+        """Return the objects with this index value, sorted by key.
+
+        Repeated calls return the same tuple until its contents change.
+        """
         found = self._tuples.get(value)
         if found is None:
             keys = self._keys.get(value)
@@ -83,7 +91,7 @@ class Index(Generic[T]):
 
 
 class Store(Generic[T]):
-    """The newest version of each object of one kind, by key (`name` or `namespace/name`)."""
+    """Caches the newest version of each object of one kind, by key (`name` or `namespace/name`)."""
 
     def __init__(
         self,
@@ -119,7 +127,7 @@ class Store(Generic[T]):
         return self._objects.values()
 
     def keys(self) -> KeysView[str]:
-        """Return a live view of all keys. Do not keep the view across an `await`."""
+        """Return a live view of the keys of all objects. Do not keep the view across an `await`."""
         return self._objects.keys()
 
     def __len__(self) -> int:
@@ -129,7 +137,7 @@ class Store(Generic[T]):
         return key in self._objects
 
     def resource_version(self, key: str) -> str | None:
-        """Return the newest known resourceVersion of this key, for use as a precondition.
+        """Return the newest known resourceVersion of the object with this key, for use as the precondition of a write.
 
         The result can be newer than the version in the stored object. That happens when an update changed only fields
         that the struct does not declare.
@@ -142,15 +150,17 @@ class Store(Generic[T]):
     def version_of(self, item: T) -> str:
         """Return the resourceVersion to use as the precondition of a write that is based on `item`.
 
-        This is the newest version at which the object still equals `item`. The version inside `item` can be older,
-        because the store ignores changes to fields that the struct does not declare.
+        The result can be newer than `item.metadata.resource_version`. When an update changes only fields that the
+        struct does not declare, the store keeps `item` and just remembers the new resourceVersion.
         """
         key = item.metadata.key
         newest = self.resource_version(key) if self._objects.get(key) is item else None
         return newest or item.metadata.resource_version
 
     def add_index(self, name: str, function: Callable[[T], Iterable[str]]) -> None:
-        """Index objects by the values that the pure `function` returns. Call it before the first object is stored.
+        """Add an index that lists each object under the values that `function` returns for the object.
+
+        `function` must be pure. Add all indexes before the first object is stored.
 
         Raises:
             ValueError: the store already has objects, or an index of that name.
@@ -160,7 +170,10 @@ class Store(Generic[T]):
         self._indexes[name] = Index(function)
 
     def by_index(self, name: str, value: str) -> tuple[T, ...]:
-        """Return the objects with this index value, sorted by key. The tuple is reused until its contents change."""
+        """Return the objects that the index `name` lists under `value`, sorted by key.
+
+        Repeated calls return the same tuple until its contents change.
+        """
         return self._indexes[name].bucket(value, self._objects)
 
     def index_values(self, name: str) -> Collection[str]:
@@ -177,10 +190,10 @@ class Store(Generic[T]):
     # --- responses ------------------------------------------------------------------------------------------
 
     def observe(self, raw: bytes) -> T:
-        """Store the response to a write or a live read, if it is newer than the stored object.
+        """Cache an object that the API server returned from a write or a direct read, unless the cached one is newer.
 
-        Returns the decoded object, or the stored instance if they are equal. If the object no longer matches the
-        store's namespace and selectors, it is removed without waiting for the watch (trap 37).
+        Return the decoded object. If the cached object is equal, return the cached instance instead. An object that no
+        longer matches the store's namespace and selectors is removed without waiting for the watch (trap 37).
 
         Raises:
             msgspec.DecodeError: the response does not match the store's type.
@@ -199,9 +212,9 @@ class Store(Generic[T]):
         return held if held is not None and held is not item and self._same(held, item) else item
 
     def observe_deleted(self, key: str, uid: str) -> None:
-        """Record that an object is gone, after a DELETE or a live read that found nothing.
+        """Remove an object after a DELETE request, or after a read from the API server found nothing.
 
-        A late response for this UID does not restore it. An object with the same name and another UID is kept.
+        A response that arrives late cannot restore the object. An object with the same name but another UID is kept.
         """
         self._tombstones.bury(uid, None)
         held = self._objects.get(key)
@@ -211,7 +224,7 @@ class Store(Generic[T]):
     # --- the watch ------------------------------------------------------------------------------------------
 
     def apply(self, item: T) -> None:
-        """Store an event's object, unless a newer version is known or its UID was deleted."""
+        """Store the object from a watch event, unless a newer version is cached or the object was deleted."""
         metadata = item.metadata
         version = _number(metadata.resource_version)
         self._version = max(self._version, version)
@@ -220,7 +233,10 @@ class Store(Generic[T]):
             self._notify(self._accept(key, item, version))
 
     def remove(self, key: str, uid: str, resource_version: str) -> None:
-        """Record that the object with this UID was deleted, or stopped matching the selectors, at this version."""
+        """Remove the object with this UID, because it was deleted or stopped matching the selectors.
+
+        `resource_version` is the version at which that happened.
+        """
         version = _number(resource_version)
         self._version = max(self._version, version)
         self._leave(key, uid, version)
@@ -233,8 +249,10 @@ class Store(Generic[T]):
     def replace(self, items: Mapping[str, T], resource_version: str, *, unreadable: Collection[str] = ()) -> None:
         """Atomically store a complete list (trap 7) and remove the objects that are not in the list (traps 5, 6).
 
-        An object is kept if `observe` has stored a version that is newer than the list. If the list is older than a
-        previous list or event, the cluster was restored from a backup. The list then replaces all stored objects.
+        An object that is missing from the list is still kept if `observe` has stored a version newer than the list.
+
+        A list that is older than a previous list or event means that the cluster was restored from a backup. Such a
+        list replaces all stored objects.
         """
         version = _number(resource_version)
         if version < self._version:
@@ -258,7 +276,10 @@ class Store(Generic[T]):
         self.synced = True
 
     def clear(self) -> None:
-        """Remove all objects and mark the store unsynced. The next list can restore the same objects."""
+        """Remove all objects and mark the store unsynced.
+
+        The objects are not remembered as deleted, so the next list can add them again.
+        """
         self.synced = False
         self._notify([change for key in list(self._objects) for change in self._set(key, None)])
 
@@ -319,5 +340,5 @@ class Store(Generic[T]):
 
 
 def _number(resource_version: str) -> int:
-    """Parse a resourceVersion. A non-numeric one becomes 0, which sorts first."""
+    """Parse a resourceVersion as an integer. A non-numeric version becomes 0, so it counts as the oldest."""
     return int(resource_version) if resource_version.isascii() and resource_version.isdigit() else 0

@@ -9,10 +9,10 @@ LIFETIME_SECONDS = 600.0
 
 
 class Tombstones:
-    """Deleted UIDs with the version of their deletion.
+    """Remembers the UIDs of deleted objects, and the resourceVersion at which each was deleted.
 
-    An object can leave a watch's selector and return with the same UID, so versions newer than the deletion are
-    accepted. If the version of the deletion is unknown, every version of the UID is rejected.
+    Versions newer than the deletion are accepted, because an object can stop matching a watch's selector and later
+    match it again. If the resourceVersion of the deletion is unknown, every version of the object is rejected.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -20,7 +20,7 @@ class Tombstones:
         self._deleted: dict[str, tuple[float, int | None]] = {}
 
     def bury(self, uid: str, version: int | None) -> None:
-        """Record that `uid` was deleted, at `version` if known."""
+        """Record that the object with `uid` was deleted. `version` is the resourceVersion of the deletion, if known."""
         now = self._clock.monotonic()
         # Expiring two entries per call keeps the cost constant and the table bounded.
         for old, (until, _) in list(islice(self._deleted.items(), 2)):
@@ -32,7 +32,7 @@ class Tombstones:
         self._deleted[uid] = (now + LIFETIME_SECONDS, version)
 
     def refuses(self, uid: str, version: int) -> bool:
-        """Whether this version of the UID predates its deletion and must be ignored."""
+        """Whether this version of the object must be ignored, because the object has been deleted since."""
         found = self._deleted.get(uid)
         if found is None:
             return False

@@ -1,4 +1,4 @@
-"""Calls an async reconcile function for each key that a change affects."""
+"""The controller, which calls an async reconcile function for each object that a change in the cache affects."""
 
 from controller_runtime.controller.controller import Controller
 from controller_runtime.controller.result import Reconcile, Result, TerminalError

@@ -1,7 +1,8 @@
-"""The controller: workers that take keys from a queue and call the reconcile function.
+"""The controller, whose workers take object keys from a queue and call the reconcile function for each key.
 
-Each reconcile runs in its own task, with an empty context and a root span, so no state leaks into the next one.
-`manager` runs and cancels controllers. This module uses the OpenTelemetry API, not its SDK.
+Each reconcile runs in its own task, with empty context variables and its own root trace span, so no state leaks
+into the next reconcile. The `manager` package runs and cancels controllers. This module uses the OpenTelemetry API,
+not its SDK.
 """
 
 from __future__ import annotations
@@ -47,17 +48,18 @@ class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
 class Controller:
     """Calls `reconcile` for each queued key. A key identifies an object, as `name` or `namespace/name`.
 
-    - A key has one reconcile at a time. At most `concurrency` reconciles run in total (default 1).
-    - `run` can be cancelled and called again, as when a standby gains, loses and regains the lease. Queued keys and
-      keys added in between are kept, and an interrupted reconcile is requeued.
+    - The same key is never reconciled twice concurrently. At most `concurrency` reconciles run in total (default 1).
+    - `run` can be cancelled and called again, for example when this process loses and regains leadership. The queue
+      keeps its keys and accepts new ones while `run` is stopped, and an interrupted reconcile is requeued.
     - An exception from `reconcile` never stops a worker: the key is retried after its backoff. After a `TerminalError`
-      the key waits for its next change. A reconcile that exceeds `timeout` seconds (default 180) is cancelled and
-      counts as failed.
+      the key is not retried until its object changes. A reconcile that exceeds `timeout` seconds (default 180) is
+      cancelled and counts as failed.
     - A cancelled `run` returns only after every reconcile has ended (trap 28). A reconcile function that swallows
       cancellation therefore delays shutdown, and the manager logs that.
 
-    `expected_errors` are routine failures, such as a lost lease or a conflict. They are retried like others, but are
-    logged at info level and do not mark the span as failed. `key_field` names the key in log lines.
+    `expected_errors` are routine failures, such as a lost lease or a conflict. They are retried like other errors,
+    but are logged at info level and do not mark the span as failed. `key_field` is the name of the log field that
+    contains the key.
     """
 
     def __init__(
@@ -105,12 +107,14 @@ class Controller:
         priority: int = Priority.NORMAL,
         trigger: str | None = None,
     ) -> None:
-        """Reconcile the keys that `mapper` returns whenever an object in `store` changes.
+        """Trigger reconciles whenever an object in `store` changes.
 
-        `mapper` is called for both the old and the new version of the object (trap 49).
+        `mapper` takes the changed object and returns the keys to reconcile. It is called for both the old and the new
+        version of the object (trap 49). Changes for which `predicate` returns False are ignored.
 
-        `predicate` filters the changes. Objects already in the store count as added now. Keys get low priority until
-        the store is synced. `trigger` is a low-cardinality name for this source in requests and spans.
+        Objects that are already in the store are treated as just added. Until the store is synced, keys are queued
+        with low priority. `trigger` is a short, fixed name for this store, which requests and spans report as the
+        cause of the reconcile.
         """
 
         def keys(change: Change[T]) -> Iterator[str]:
@@ -129,7 +133,11 @@ class Controller:
         priority: int = Priority.NORMAL,
         trigger: str | None = None,
     ) -> None:
-        """Like `watches`, but the function `keys` receives the whole change. Its results are enqueued in order."""
+        """Trigger reconciles whenever an object in `store` changes, like `watches`.
+
+        The function `keys` receives the whole `Change` instead of one object. It returns the keys to reconcile, which
+        are queued in that order.
+        """
 
         def on_change(seen: ChangeView[T]) -> None:
             change = seen if isinstance(seen, Change) else Change(seen.old, seen.new)
@@ -144,9 +152,9 @@ class Controller:
             on_change(Change(None, obj))
 
     async def run(self) -> None:
-        """Wait for every source to sync (trap 47), then reconcile until cancelled or the queue is shut down.
+        """Wait until every watched store has synced (trap 47), then run reconciles.
 
-        Raises RuntimeError if the controller is already running.
+        Run until cancelled or until the queue is shut down. Raises RuntimeError if the controller is already running.
         """
         if self._running:
             raise RuntimeError(f"controller {self.name} is already running")

@@ -14,12 +14,15 @@ class Result:
     """The outcome of a reconcile that did not raise."""
 
     requeue_after: float | None = None
-    """Seconds until the key is reconciled again, for a known deadline. None waits for the next change.
+    """The seconds after which to reconcile the object again. With None, only a change triggers the next reconcile.
 
     A change before that time still triggers a reconcile. A value that is not finite raises ValueError.
     """
     error: Exception | None = None
-    """The error of a partly failed reconcile. The key is retried with backoff; `requeue_after` is ignored (trap 52)."""
+    """The error, if the reconcile partly failed.
+
+    The reconcile is then retried with backoff, and `requeue_after` is ignored (trap 52).
+    """
 
     def __post_init__(self) -> None:
         if self.requeue_after is not None and not math.isfinite(self.requeue_after):

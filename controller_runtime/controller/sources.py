@@ -1,4 +1,8 @@
-"""Predicates, which filter changes, and mappers, which turn objects into keys. Both are pure functions."""
+"""Pure functions that decide what a controller reconciles when a cached object changes.
+
+A predicate decides whether a change matters. A mapper takes the changed object and returns the keys (`name` or
+`namespace/name`) of the objects to reconcile.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class ChangeView(Protocol[T_co]):
-    """One change in a store. An add has no `old`, a delete has no `new`, and an update has both."""
+    """A change to one object in a store. `old` is None if the object was added, and `new` is None if it was deleted."""
 
     @property
     def old(self) -> T_co | None:
@@ -28,10 +32,10 @@ class Source(Protocol[T_co]):
 
     @property
     def synced(self) -> bool:
-        """Whether the initial list is complete and every subscriber has been notified (trap 47)."""
+        """Whether the initial list is stored and every subscriber has been notified of its objects (trap 47)."""
 
     def values(self) -> Collection[T_co]:
-        """All objects."""
+        """Return all objects in the store."""
 
     def subscribe(self, handler: Callable[[ChangeView[T_co]], None], /) -> None:
         """Call `handler` after each change."""
@@ -57,9 +61,9 @@ class _Owned(Protocol):
 def owner_key(kind: str, group: str, *, namespaced: bool = False) -> Callable[[_Owned], Iterable[str]]:
     """Return a function that maps an object to the key of its owner.
 
-    Only an owner reference that is marked as the controller and has this kind and API group counts. Its API version is
-    ignored. The key of a cluster-scoped owner (the default) is its name. The key of a namespaced owner includes the
-    object's namespace.
+    The function considers only owner references that have `controller: true` and this kind and API group. It ignores
+    their API version. By default the owner is cluster-scoped, and the key is its name. With `namespaced`, the key is
+    `namespace/name`, with the namespace of the owned object.
     """
 
     def keys(obj: _Owned) -> Iterable[str]:
@@ -72,9 +76,10 @@ def owner_key(kind: str, group: str, *, namespaced: bool = False) -> Callable[[_
 
 
 def changed_by(projection: Callable[[T], Hashable]) -> Callable[[ChangeView[T]], bool]:
-    """Return a predicate that accepts adds, deletes, and updates that change the result of `projection(object)`.
+    """Return a predicate that ignores an update unless it changes the result of `projection(object)`.
 
-    It also accepts an update that changes the UID or the deletion timestamp, so that no deletion is missed (trap 54).
+    The predicate always accepts adds and deletes. It also accepts an update that changes the UID or the deletion
+    timestamp, so that no deletion is missed (trap 54).
     """
 
     def passes(change: ChangeView[T]) -> bool:

@@ -1,4 +1,7 @@
-"""Leader election. A separate thread watches and renews a Lease, and `Fence` blocks writes by a non-leader."""
+"""Leader election with a Kubernetes Lease.
+
+A separate thread acquires and renews the Lease. The `Fence` class blocks writes while this process is not the leader.
+"""
 
 from controller_runtime.election.elector import LeaderElector
 from controller_runtime.election.fence import Fence, NotLeaderError

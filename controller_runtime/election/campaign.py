@@ -1,8 +1,10 @@
 """The election algorithm: acquire the lease, renew it, detect its loss, and release it.
 
-A candidate polls the lease, and tries immediately when a watch shows that it was released. `elector` runs the campaign
-in a thread; tests can run it in any loop with an injected clock. Deadlines use the monotonic clock and count from the
-start of the last successful renewal. Timestamps written by other processes are never trusted (traps 24, 25).
+A candidate polls the lease. It also watches the lease, so that it can acquire a released lease immediately.
+`LeaderElector` runs the algorithm in a thread. Tests can run it in any event loop with an injected clock.
+
+Deadlines use the monotonic clock and count from the start of the last successful renewal. Timestamps written by other
+processes are never trusted (traps 24, 25).
 """
 
 from __future__ import annotations
@@ -34,7 +36,10 @@ LEAST_SECONDS = 0.001
 
 
 class LeaseClient(WatchClient, Protocol):
-    """The client interface that an election uses. The client must have no `fence`, because non-leaders write too."""
+    """The API client methods that leader election uses.
+
+    The client must not restrict writes to the leader (no `Fence`), because a candidate writes to acquire the lease.
+    """
 
     async def get(self, resource: Resource, name: str, *, namespace: str | None = None) -> bytes:
         """Read one object."""
@@ -47,7 +52,7 @@ class LeaseClient(WatchClient, Protocol):
     async def replace(
         self, resource: Resource, name: str, body: Mapping[str, Any] | bytes, *, namespace: str | None = None
     ) -> bytes:
-        """Write a whole object, conditional on its resourceVersion."""
+        """Replace a whole object. The write fails if the resourceVersion in `body` is out of date."""
 
 
 class _LeaseSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -62,8 +67,10 @@ class _Lease(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 class Campaign:
     """Acquires, renews and releases one lease for one candidate. `identity` must be unique to this process.
 
-    - `fence` allows writes only for `renew_deadline` seconds from the start of a successful renewal.
-    - `renew` returns as soon as it sees another holder, and by the renew deadline even if requests hang.
+    - After each successful renewal, the `Fence` lets this process write for `renew_deadline` seconds. That time counts
+      from when the renewal was sent.
+    - `renew` returns as soon as it sees that another process holds the lease. If requests hang, it returns at
+      the renew deadline.
     """
 
     def __init__(
@@ -109,7 +116,7 @@ class Campaign:
     async def renew(self) -> str:
         """Keep renewing the lease until it is lost, then return the reason.
 
-        Before returning, close the `Fence` so that this process sends no more writes.
+        Before returning, block all further writes by this process (see `Fence`).
         """
         try:
             reason = await self._renew_until_lost()
@@ -122,9 +129,9 @@ class Campaign:
     async def release(self) -> bool:
         """Release the lease if this process still holds it. Return True if it was released.
 
-        Call it only after every worker has stopped (trap 29). It rereads the lease, checks the holder and writes
-        conditionally, so it never clears a lease that another process has just taken (trap 30). It is shielded from
-        cancellation, has its own deadline (trap 31) and does not raise.
+        Call this method only after every worker has stopped (trap 29). The method rereads the lease, checks the holder
+        and writes with a precondition, so it never clears a lease that another process has just acquired (trap 30). The
+        method is shielded from cancellation, has its own timeout (trap 31) and does not raise.
         """
         self._fence.close()
         with anyio.move_on_after(RELEASE_SECONDS, shield=True):
@@ -148,7 +155,10 @@ class Campaign:
     # --------------------------------------------------------------------------------------------- internals
 
     def _watched(self) -> Informer[_Lease]:
-        """Return an informer that detects a release of the lease. Only polling detects an expiry."""
+        """Return an informer that notices when the holder releases the lease.
+
+        The informer cannot notice that the lease has expired. Polling detects that.
+        """
         lease = Informer(
             self._client,
             LEASES,
@@ -223,7 +233,10 @@ class Campaign:
             return False  # another candidate wrote first; the next attempt rereads
 
     def _has_run_out(self, lease: LeaseView) -> bool:
-        """Whether the lease has expired: this process has seen no change to it for a whole lease duration (trap 24)."""
+        """Whether the lease has expired, which means that this process saw no change to it for a whole lease duration.
+
+        The timestamps in the lease are not used (trap 24).
+        """
         duration = self._timing.lease_duration if lease.duration is None else lease.duration
         return self._clock.monotonic() >= self._seen_at + duration
 
@@ -279,7 +292,7 @@ class Campaign:
         return lease
 
     def _complain(self, complaint: str) -> None:
-        """Log a new error as a warning and its repetitions at debug level."""
+        """Log an error as a warning, or at debug level if it is the same as the previous error."""
         level = logging.DEBUG if complaint == self._complaint else logging.WARNING
         self._complaint = complaint
         _logger.log(level, "lease %s/%s: %s", self._namespace, self._name, complaint)

@@ -1,8 +1,8 @@
 """The elector, which runs the election (`Campaign`) in its own thread and reports to the main event loop.
 
-The thread has its own event loop and client, so a stalled main loop does not lose the lease. The main loop starts and
-stops the campaign. The thread allows and blocks writes through the `Fence`, and notifies the main loop when the lease
-is acquired or lost.
+The thread has its own event loop and client, so it keeps renewing the lease even if the main loop is blocked. The main
+loop starts and stops the election. The thread allows and blocks writes through the `Fence`, and notifies the main loop
+when the lease is acquired or lost.
 """
 
 from __future__ import annotations
@@ -33,13 +33,14 @@ Connect = Callable[[], AbstractAsyncContextManager[LeaseClient]]
 class LeaderElector:
     """Competes for a lease on behalf of this process, and keeps renewing the lease once it is acquired.
 
-    - `fence` allows writes only while this process certainly holds the lease, even if the main loop is stalled.
+    - The attribute `fence` is a `Fence`, which allows writes only while this process certainly holds the lease. This
+      works even if the main loop is blocked.
     - After losing the lease, the elector competes again only on the next `wait_leading`. Call that method only after
       all workers that ran under the lost lease have stopped (trap 28).
     - Losing the lease or the connection to the API server does not stop the elector.
 
-    `identity` gets a random suffix, so two processes with one name are separate candidates. `connect` overrides the
-    default client, which is built from `config` without a `Fence`.
+    A random suffix is added to `identity`, so two processes with the same name are separate candidates. The elector
+    builds its own API client from `config`, without a `Fence`. Pass `connect` to supply another client.
     """
 
     def __init__(
@@ -96,7 +97,7 @@ class LeaderElector:
     async def wait_leading(self) -> None:
         """Compete for the lease, and return once this process holds it.
 
-        If this process was the leader before, all workers from that time must have stopped.
+        If this process has lost the lease before, stop all of its workers before you call this method again.
         """
         loop = self._start()
         if not self._campaigning:
@@ -106,15 +107,16 @@ class LeaderElector:
         await self._leading.wait()
 
     async def wait_lost(self) -> str:
-        """Return once the lease is lost, with the reason."""
+        """Wait until this process loses the lease, then return the reason."""
         await self._lost.wait()
         return self._reason
 
     async def stop(self, *, release: bool | None = None) -> None:
         """Stop taking part in the election. This takes at most six seconds and is shielded from cancellation (trap 31).
 
-        The lease is released if `release` is true (default: the constructor's value). Pass False if a worker may still
-        be running, so that the lease expires instead (trap 29).
+        If `release` is true, the lease is released, so that another process can take over immediately. The default is
+        the value given to the constructor. Pass False if a worker may still be running: other processes then wait until
+        the lease expires (trap 29).
         """
         loop, thread = self._loop, self._thread
         if loop is None or thread is None or self._ended.is_set():

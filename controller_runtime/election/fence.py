@@ -1,20 +1,24 @@
 """The write fence: a check that lets this process write only while it is certainly the leader.
 
-Kubernetes has no server-side fencing, so nothing stops a former leader's write. Each mutating request therefore checks
-the fence just before it is sent (trap 33). The election thread updates the fence and the main loop's client reads it.
-Both access a single reference, so no lock is needed.
+The API server does not reject writes from a former leader. The client therefore checks the fence just before it sends
+each write (trap 33). The election thread updates the fence, and the client in the main thread reads it. Both threads
+access a single reference, so no lock is needed.
 
-A successful renewal is committed after `start`, the time at which it was sent. Other candidates see it later and then
-wait a full lease duration. If clocks run at the same rate, no other process acts before `expires_at`, which is
-`start + lease_duration`. A write takes time to arrive, so none begins after `valid_until`, which is `margin` seconds
-earlier. The margin is `lease_duration - renew_deadline` (5 s of 15 s), so the fence closes exactly when the election
-gives up.
+Suppose that a successful renewal was sent at the time `start`. Other candidates see the renewal after `start`, and then
+wait a full lease duration. If all clocks run at the same rate, no other process can therefore become the leader before
+`expires_at`, which is `start + lease_duration`.
 
-A request can outlive the margin: its timeout is 30 s by default, and the server can queue it for longer. Covering that
-would take a margin of a minute, so writes that must not arrive late also carry a resourceVersion or UID precondition.
+A write takes time to reach the server, so writes are blocked from `valid_until`, which is `margin` seconds before
+`expires_at`. The margin is `lease_duration - renew_deadline` (by default 5 s of a 15 s lease). Writes are therefore
+blocked exactly when the election stops trying to renew the lease.
 
-The deadlines are also checked against CLOCK_BOOTTIME, because CLOCK_MONOTONIC stops during a suspend while the lease
-keeps expiring (trap 26). For a process stopped by a signal, both clocks advance and the fence closes.
+A request can take longer than the margin: its timeout is 30 s by default, and the server can queue it for longer. A
+margin that covered this would be a minute long. Instead, writes that must not arrive late also carry a resourceVersion
+or UID precondition.
+
+The deadlines are also checked against CLOCK_BOOTTIME, because CLOCK_MONOTONIC stops while the machine is suspended, but
+the lease still expires (trap 26). If only the process is stopped by a signal, both clocks advance, and writes are
+blocked as usual.
 """
 
 from __future__ import annotations
@@ -31,7 +35,7 @@ class NotLeaderError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A point in time on both the monotonic and the boottime clock."""
+    """A point in time, as a reading of both the monotonic clock and the boottime clock (see `Clock`)."""
 
     monotonic: float
     boottime: float
@@ -48,7 +52,7 @@ class Moment:
 
 @dataclass(frozen=True, slots=True)
 class _Term:
-    """The last successful renewal and how long it is valid."""
+    """The time of the last successful lease renewal, and for how long that renewal is valid."""
 
     renewed: Moment
     valid_seconds: float
@@ -98,21 +102,24 @@ class Fence:
 
     @property
     def expires_at(self) -> float:
-        """The monotonic time from which another process may be the leader. Workers must have stopped by then.
+        """The monotonic time at which the lease expires, so that another process can become the leader.
 
-        The value remains available after `close`.
+        This process's workers must have stopped by then. The value remains available after `close`.
         """
         return self._expires_at
 
     def open_from(self, renewed: Moment, *, lease_seconds: float, margin: float) -> None:
-        """Allow writes after a successful lease renewal that was sent at `renewed`. Only the election calls this."""
+        """Allow writes, because the lease was renewed. Only the leader election calls this method.
+
+        `renewed` is the time at which the renewal request was sent.
+        """
         self._expires_at = renewed.monotonic + lease_seconds
         self._term = _Term(renewed, lease_seconds - margin, lease_seconds)
 
     def close(self, *, taken: bool = False) -> None:
-        """Reject all further writes. Only the election calls this.
+        """Reject all further writes. Only the leader election calls this method.
 
-        Pass `taken` if another process is known to hold the lease.
+        Pass `taken=True` if another process is known to hold the lease.
         """
         self._term = None
         if taken:

@@ -13,7 +13,7 @@ from controller_runtime.transport.resource import Resource
 
 LEASES = Resource("coordination.k8s.io", "v1", "leases", "Lease", namespaced=True)
 JITTER = 0.25
-"""The most random delay that a candidate adds between attempts, as a fraction of `retry_period`.
+"""The longest random delay that a candidate adds between attempts, as a fraction of `retry_period`.
 
 It spreads out the candidates' requests, and is small enough that a released lease is taken within seconds.
 """
@@ -24,7 +24,7 @@ class Timing:
     """The durations of an election, in seconds. Raises ValueError if they are inconsistent."""
 
     lease_duration: float = 15.0
-    """How long candidates wait after they last saw the lease change before they take it over, in whole seconds."""
+    """A candidate takes over the lease after seeing no change to it for this long. Must be whole seconds."""
     renew_deadline: float = 10.0
     """The leader stops leading this long after the start of its last successful renewal."""
     retry_period: float = 2.0
@@ -41,12 +41,18 @@ class Timing:
 
     @property
     def margin(self) -> float:
-        """The number of seconds before the lease expires during which no write may begin and workers must stop."""
+        """The safety margin in seconds before the lease expires.
+
+        During this time, no write may begin and the workers must stop.
+        """
         return self.lease_duration - self.renew_deadline
 
     @property
     def request_timeout(self) -> float:
-        """The timeout of one request: half the renew deadline, so that a retry fits, and at least 1 s (trap 25)."""
+        """The timeout in seconds of one request for the lease.
+
+        It is half the renew deadline, which leaves time for a retry, but at least 1 s (trap 25).
+        """
         return max(1.0, self.renew_deadline / 2)
 
 
@@ -67,7 +73,7 @@ class LeaseView:
 
     @classmethod
     def of(cls, record: Mapping[str, Any]) -> LeaseView:
-        """Build a view of a decoded Lease. Missing and null fields are allowed."""
+        """Build a `LeaseView` from the decoded JSON of a Lease. Fields may be missing or null."""
         spec = record.get("spec") or {}
         duration = spec.get("leaseDurationSeconds")
         return cls(
@@ -80,7 +86,10 @@ class LeaseView:
         )
 
     def with_spec(self, **changes: Any) -> dict[str, Any]:
-        """Return the Lease with these spec fields replaced. It keeps its resourceVersion, so a write is conditional."""
+        """Return a copy of the Lease with these spec fields replaced.
+
+        The copy keeps the resourceVersion, so writing it fails if the Lease has changed since it was read.
+        """
         return {**self.record, "spec": {**self.spec, **changes}}
 
 

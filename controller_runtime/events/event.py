@@ -45,9 +45,10 @@ class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EventKey(msgspec.Struct, frozen=True):
-    """Identifies repeats of an event, which are counted as one series.
+    """The fields that decide whether an event is a repeat of another. Repeats are counted in one Event series.
 
-    Repeats have the same object, type, reason and `subject`. Without a subject, the action is compared instead.
+    Two events are repeats if they have the same object, type, reason and `subject`. For events without a subject, the
+    action is compared instead.
     """
 
     regarding: tuple[str, str, str, str]
@@ -58,7 +59,7 @@ class EventKey(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, event: Event) -> EventKey:
-        """Return the key of an event. It includes the object's UID but not its resourceVersion."""
+        """Return the `EventKey` of an event. It includes the UID of the event's object, but not its resourceVersion."""
         about = event.regarding
         action = event.action if event.subject is None else None
         return cls(
@@ -67,7 +68,7 @@ class EventKey(msgspec.Struct, frozen=True):
 
 
 class Event(msgspec.Struct, frozen=True, kw_only=True):
-    """An event as the caller recorded it."""
+    """The details of one event, as passed to `EventRecorder.event`."""
 
     regarding: ObjectReference
     related: ObjectReference | None = None
@@ -76,11 +77,14 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     note: str
     subject: str | None = None
-    """What the event is about. If set, repeats are recognized by the same subject instead of the same action."""
+    """An optional topic, such as a node's name. If set, it is compared instead of the action to recognize repeats."""
 
 
 def event_name(object_name: str) -> str:
-    """Return `<object>.<hex>`, with the object's name truncated so that the result is a valid name."""
+    """Return a unique name for an Event: `<object name>.<random hex>`.
+
+    The object's name is truncated if necessary, so that the result is a valid name.
+    """
     suffix = "." + secrets.token_hex(_HEX_BYTES)
     return object_name.lower().replace("_", "-")[: _NAME_LENGTH - len(suffix)].rstrip("-.") + suffix
 

@@ -1,10 +1,14 @@
 """The event recorder. It accepts events synchronously, writes them in the background, and never raises to the caller.
 
-An event that repeats within six minutes (same object, type, reason and action) increments a count. The count is written
-as a series, first after five seconds and then at growing intervals, so a thousand repeats cost one POST and a few
-PATCHes. A spam filter limits the requests per object, type and reason. It delays counts and drops new series.
+If the same event (same object, type, reason and action) occurs again within six minutes, the recorder counts the repeat
+instead of creating another Event. It writes the count to the Event's `series` field, first after five seconds and then
+at growing intervals. A thousand repeats therefore cost one POST and a few PATCHes.
 
-The client must have no write `fence`, because `manager` flushes the last events after the lease is released (trap 46).
+A spam filter limits the requests for each combination of object, type and reason. Above the limit, count updates are
+delayed and new Events are dropped.
+
+The client must not restrict writes to the leader (no `Fence`), because the manager flushes the last events after the
+lease is released (trap 46).
 """
 
 from __future__ import annotations
@@ -99,17 +103,21 @@ class _Series:
     """Whether the series is in the write queue or is being written."""
 
     def next_look(self) -> float:
-        """Return when to check next whether the count must be written: when it is due, or once the repeats stop."""
+        """Return the next time to check whether the repeat count must be written.
+
+        That is when the next write is due or when the event has stopped repeating, whichever comes first. The spam
+        filter can postpone it.
+        """
         return max(min(self.due, self.last_seen + FIRST_PAUSE), self.held_until)
 
 
 class EventRecorder:
-    """Writes events. `event` is synchronous, and never blocks or raises.
+    """Writes Kubernetes events in the background. The method `event` is synchronous, and never blocks or raises.
 
-    - At most `capacity` writes are queued; the default allows for a thousand nodes that each finish two stages in a
-      minute. When the queue is full, the oldest write is dropped and counted.
-    - At most `concurrency` requests run concurrently, in order of arrival, to limit the load on the API server. Four
-      times as many run while the queue is over a quarter full, so that a large rollout loses no events.
+    - At most `capacity` writes are queued. The default is enough for a thousand nodes that each finish two stages in a
+      minute. When the queue is full, the oldest write is dropped and counted in the metrics.
+    - Writes are sent in order of arrival, at most `concurrency` at a time, to limit the load on the API server. That
+      limit is four times as high while the queue is over a quarter full, so that a large rollout loses no events.
     - A write is tried twelve times while the API server is unavailable. A rejected write is not retried.
     """
 
@@ -154,11 +162,13 @@ class EventRecorder:
         related: ObjectReference | None = None,
         subject: str | None = None,
     ) -> None:
-        """Record an event about `regarding`. Call it from the event loop's thread.
+        """Record an event about the object `regarding`. Call this method from the event loop's thread.
 
-        `reason` is a CamelCase word for the cause, `action` is what was done, and `note` is a sentence, truncated to
-        1024 bytes. Repeats form a series: those with the same `subject` if one is given, otherwise those with the same
-        action. Invalid arguments are logged, not raised (OBS-6).
+        `reason` is a CamelCase word for the cause, and `action` is what was done. `note` is a sentence, which is
+        truncated to 1024 bytes. Invalid arguments are logged, not raised (OBS-6).
+
+        Repeats of an event are counted in one Event. A repeat has the same object, type, reason and `subject`. If no
+        subject is given, the action is compared instead.
         """
         try:
             self._record(
@@ -186,7 +196,10 @@ class EventRecorder:
             group.create_task(self._count_forever(), name="event series")
 
     async def flush(self, timeout: float) -> None:  # noqa: ASYNC109 - called from outside any scope of ours
-        """Write all pending events and counts, for at most `timeout` seconds. Also works after `run` has ended."""
+        """Write all pending events and repeat counts, taking at most `timeout` seconds.
+
+        This method also works after `run` has ended.
+        """
         for series in list(self._counting):
             del self._counting[series]
             self._enqueue(series)
@@ -226,7 +239,7 @@ class EventRecorder:
         self._enqueue(series)
 
     def _end_old_series(self, now: float) -> None:
-        """Forget series whose event has stopped repeating. Their pending writes and counts are kept."""
+        """Stop tracking events that no longer repeat. Their pending writes are still sent."""
         while self._series:
             oldest = next(iter(self._series.values()))
             if now - oldest.last_seen <= SERIES_SECONDS and len(self._series) < MAX_SERIES:
@@ -259,10 +272,10 @@ class EventRecorder:
     # ----------------------------------------------------------------------------------------------- writing
 
     async def _count_forever(self) -> None:
-        """Queue each series for writing when its count of repeats is due to be updated.
+        """Queue a write for each repeated event whenever the count in its Event needs updating.
 
-        An update is due after the series' write interval. It is also due as soon as the repeats stop, so that the final
-        count is not minutes late. The spam filter can delay an update further.
+        Counts are updated at growing intervals. A count is also updated as soon as the event stops repeating, so that
+        the final count is not minutes late. The spam filter can delay an update.
         """
         while True:
             if not self._counting:
@@ -284,7 +297,10 @@ class EventRecorder:
             await self._clock.sleep(min(max(next_due - now, 0.1), FIRST_PAUSE))
 
     async def _write_forever(self, least: int, news: asyncio.Event) -> None:
-        """Write events whenever more than `least` series are queued. `news` is set when the queue grows that long."""
+        """Write queued events whenever the queue has more than `least` entries.
+
+        Otherwise wait for `news`, which is set when the queue grows beyond that length.
+        """
         while True:
             while len(self._queue) <= least:
                 news.clear()

@@ -1,7 +1,8 @@
-"""The spam filter, which limits the writes per object, type and reason.
+"""The spam filter, which limits how often events with the same object, type and reason are written.
 
-Each combination has its own token bucket: a burst of 25, then one write in five minutes. Warnings with a subject
-concern many different things, such as the nodes of a cluster, so they get a burst of 5,000, then one write a second.
+Each such combination has its own token bucket, which allows a burst of 25 writes and then one write every five minutes.
+Warnings that have a `subject` get a burst of 5,000 and then one write a second, because there can be many different
+subjects, such as all nodes of a cluster.
 """
 
 from __future__ import annotations
@@ -32,10 +33,10 @@ class _Bucket:
 
 
 class SpamFilter:
-    """Token buckets by object, type and reason.
+    """Rate-limits event writes, with one token bucket for each combination of object, type and reason.
 
-    Full buckets are dropped. Beyond 4096 buckets, the least recently used bucket is dropped too, which resets its
-    limit.
+    To save memory, a bucket is discarded once it has refilled. If there are more than 4096 buckets, the least recently
+    used bucket is discarded too, which resets its rate limit.
     """
 
     def __init__(self) -> None:
@@ -46,7 +47,7 @@ class SpamFilter:
         return len(self._buckets)
 
     def allows(self, key: EventKey, now: float) -> bool:
-        """Take a token from the event's bucket. Return False if the bucket is empty. `now` is monotonic time."""
+        """Return whether the event may be written now, and if so, use up one token. `now` is monotonic time."""
         bucket = self._filled(key, now)
         if bucket.tokens < _WHOLE:
             return False
@@ -54,7 +55,7 @@ class SpamFilter:
         return True
 
     def seconds_until_allowed(self, key: EventKey, now: float) -> float:
-        """Return the seconds until a token is available, or 0 if one is available now."""
+        """Return the seconds until the rate limit allows this event to be written, or 0 if it may be written now."""
         bucket = self._filled(key, now)
         missing = 1.0 - bucket.tokens
         return missing * bucket.seconds_per_token if missing > 1.0 - _WHOLE else 0.0

@@ -1,5 +1,5 @@
 """HTTP servers for probes, metrics and webhooks, with TLS and authorization.
 
-Import the submodules directly. This package does not import them, so programs that serve nothing do not pay for the web
-server's memory.
+Import the submodules directly. This package does not import them, so that programs without an HTTP server save the
+memory that the web server library needs.
 """

@@ -1,7 +1,7 @@
 """Authorizes access to the metrics with a TokenReview and a SubjectAccessReview (OBS-3).
 
-The client must have no write `fence`, because a replica that is not the leader serves metrics too. Only digests of
-tokens are cached.
+The client must not restrict writes to the leader (no `Fence`), because every replica serves metrics and creates these
+reviews. The cache of results stores a hash of each token, never the token itself.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class ReviewClient(Protocol):
     """The client interface that the authorizer uses."""
 
     async def create(self, resource: Resource, body: Mapping[str, Any] | bytes) -> bytes:
-        """Create an object. The server evaluates a review and does not store it."""
+        """Submit a TokenReview or SubjectAccessReview. The API server returns the result and stores nothing."""
 
 
 class ApiServerAuthorizer:

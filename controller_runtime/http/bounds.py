@@ -1,11 +1,12 @@
 """Limits the number and the duration of connections, so that unknown clients cannot exhaust a server (OBS-3a).
 
-A connection has five seconds for its TLS handshake. It has ten seconds for a request's headers, counted from the first
-byte or, on a new connection, from its start. A request and its response must finish within a minute. A connection may
-idle between requests.
+A connection has five seconds for its TLS handshake. The headers of a request must arrive within ten seconds of the
+request's first byte. For the first request, the ten seconds start when the connection is established. A request and its
+response must finish within a minute. A connection may idle between requests.
 
-At the connection limit, a connection that has sent no request is closed first, then the one that has been idle longest.
-A new connection is rejected only if all others are handling a request.
+At the connection limit, the server closes an existing connection to accept a new one. It prefers a connection that has
+sent no request yet, and otherwise closes the connection that has been idle longest. A new connection is rejected only
+if all others are handling a request.
 """
 
 from __future__ import annotations
@@ -31,7 +32,11 @@ class Bounds:
     handshake: float = 5.0
     head: float = 10.0
     idle: float = 120.0
-    """The idle timeout. It exceeds the API server's own (90 s), so the API server never uses a closing connection."""
+    """The idle timeout.
+
+    It is longer than the API server's idle timeout (90 s), so the API server never sends a request on a connection that
+    this server is closing.
+    """
     request: float = 60.0
 
 
@@ -47,7 +52,10 @@ class _Handler(Protocol):
 
 
 class Gate:
-    """Admits and tracks the connections of one server. `handlers` creates aiohttp's protocol for a connection."""
+    """Tracks the connections of one server and enforces the limit on their number.
+
+    `handlers` is a function that creates aiohttp's protocol object for a new connection.
+    """
 
     def __init__(self, bounds: Bounds, handlers: Callable[[], object], tls: ssl.SSLContext | None) -> None:
         self.bounds = bounds
@@ -62,14 +70,14 @@ class Gate:
         return len(self._connections)
 
     def connection(self) -> Connection:
-        """Return the protocol for a new connection."""
+        """Return the asyncio protocol object for a new connection."""
         return Connection(self, cast(_Handler, self._handlers()))
 
     @web.middleware
     async def middleware(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
-        """Record that the connection is handling a request, so that it is not closed to admit a new connection."""
+        """Run `handler`, and meanwhile protect the request's connection from being closed at the connection limit."""
         connection = self._by_handler.get(request.protocol)
         if connection is None:
             return await handler(request)
@@ -139,9 +147,9 @@ class Connection(asyncio.Protocol):
         self._ends_at: float | None = None
         """The loop time at which the connection is closed unless there is activity."""
         self._timer: asyncio.TimerHandle | None = None
-        """Fires at or before `_ends_at`.
+        """The timer that enforces `_ends_at`. It may fire early, and is then set again.
 
-        A busy connection moves its deadline often, and a new timer each time is costly.
+        An active connection moves its deadline often, and creating a new timer each time would be costly.
         """
         self.handshake: asyncio.Task[None] | None = None
         self._is_waiting_for_head = False
@@ -150,7 +158,10 @@ class Connection(asyncio.Protocol):
     # --- asyncio's side -------------------------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Register the connection, or abort it if the server is at its limit. Then start the TLS handshake."""
+        """Register the connection and start the TLS handshake.
+
+        Abort the connection if the server cannot accept more.
+        """
         self._raw = cast(asyncio.Transport, transport)
         if not self._gate.enter(self, self._handler):
             self._raw.abort()
@@ -187,7 +198,7 @@ class Connection(asyncio.Protocol):
         self._handler.connection_made(transport)
 
     def data_received(self, data: bytes) -> None:
-        """Forward the data. The first byte of a new request starts the header timeout."""
+        """Forward the data to aiohttp. On the first byte of a new request, start the timeout for its headers."""
         if not self.is_busy and not self._is_waiting_for_head:
             self._wait_for_head()
         self._handler.data_received(data)

@@ -21,7 +21,10 @@ LOOK_SECONDS = 10.0
 
 
 class CertificateFiles:
-    """Loads the files into `tls` whenever they change, and calls `ends` with the certificate's expiry."""
+    """Loads a certificate file and a key file into `tls` whenever they change.
+
+    After loading a certificate, it passes the expiry time to the callback `ends`.
+    """
 
     def __init__(
         self,

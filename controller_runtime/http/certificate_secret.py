@@ -4,12 +4,14 @@ All replicas serve this certificate. Whichever replica acts first creates or ren
 
 The pure function `renewed` decides what the Secret should contain. `CertificateSecret` watches the Secret, writes that
 content and passes the certificate to a callback. Replicas coordinate through the API server's preconditions, not a
-lease: one that loses a race adopts the winner's certificate.
+lease. If two replicas write at the same time, one write fails, and that replica uses the other's certificate.
 
-A certificate is renewed after two thirds of its lifetime, and immediately if it has expired or is not yet valid because
-the clock was set back. A new CA is published beside the old one for an hour before its certificates are served. An
-externally managed Secret (cert-manager's, or one without a CA key) is served as it is and never written, even after it
-expires.
+A certificate is renewed after two thirds of its lifetime. It is renewed immediately if it has expired, or if it is not
+yet valid because the clock was set back. When the CA is replaced, both CAs are published for an hour before a
+certificate from the new CA is served.
+
+A Secret counts as externally managed if cert-manager maintains it or if it has no CA key. Such a Secret is never
+written, and its certificate is served even after it expires.
 """
 
 from __future__ import annotations
@@ -57,7 +59,10 @@ _LONGEST_SLEEP: Final = 3600.0
 _CLOCK_SECONDS = 60.0
 """How often the wall clock is compared with the monotonic clock, and how far they may drift apart."""
 _MOST_RENEWALS: Final = 5
-"""The renewal limit per minute. Without it, replicas whose clocks differ by most of a year renew endlessly."""
+"""The maximum number of renewals per minute.
+
+Without a limit, replicas whose clocks differ by most of a year would replace each other's certificates endlessly.
+"""
 _RETRY: Final = Doubling(first=2.0, longest=30.0)
 _KEEPER_SECONDS = 30.0
 """How long to wait for a deleted, externally managed Secret to be recreated. Its certificate is served meanwhile."""
@@ -86,9 +91,9 @@ LIVES: Final = Lives()
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """The content of the Secret. `bundle` lists every CA that clients must trust, newest first.
+    """The content of the certificate Secret. `bundle` lists every CA that clients must trust, newest first.
 
-    Without `authority` the Secret is externally managed, for example by cert-manager, and is never written.
+    If `authority` is None, the Secret is managed externally, for example by cert-manager, and is never written.
     """
 
     authority: Authority | None
@@ -104,7 +109,7 @@ class Held:
         return min(self.authority.pair.renewal(), self.serving.renewal() if is_used else min(told, self.serving.ends))
 
     def data(self) -> dict[str, str]:
-        """Return the content as a Secret's `data`."""
+        """Return the certificates and keys, base64-encoded for the `data` field of a Secret."""
         assert self.authority is not None, "an externally managed Secret is never written"
         plain = {
             "ca.crt": self.bundle,
@@ -120,9 +125,10 @@ def read(
 ) -> Held | None:
     """Parse a Secret's data. Return None if it has no usable certificate for the DNS names in `names`.
 
-    An expired certificate is accepted, so that the same CA issues the next one and clients need not trust a new CA. The
-    Secret is externally managed if `is_foreign` is set or it has no CA key. Its certificate then needs only the first
-    name, which the API server connects to.
+    An expired certificate counts as usable. Its CA can then issue the replacement, so clients need not trust a new CA.
+
+    The Secret is externally managed if `is_foreign` is true or the Secret has no CA key. The certificate then has to
+    cover only `names[0]`, the name that the API server connects to.
     """
     try:
         plain = {key: base64.b64decode(value, validate=True) for key, value in (data or {}).items()}
@@ -147,7 +153,10 @@ def read(
 
 
 def renewed(held: Held | None, names: Sequence[str], now: datetime, lives: Lives = LIVES) -> Held:
-    """Return what the Secret should contain now, or `held` itself if nothing has to change."""
+    """Return the Secret's desired content, with the certificate or the CA renewed if that is due.
+
+    `held` is the current content, or None if there is none. If nothing has to change, return `held` itself.
+    """
     if held is not None and held.authority is None:
         return held
     if held is None or held.authority is None or not held.authority.pair.is_valid(now):
@@ -167,10 +176,10 @@ def renewed(held: Held | None, names: Sequence[str], now: datetime, lives: Lives
 
 
 class CertificateSecret:
-    """Maintains a certificate for `names` in the Secret `name`, and calls `use` with the Secret's content.
+    """Maintains a certificate for the DNS names `names` in the Secret `name`.
 
-    Failed writes are logged and retried indefinitely. `client` must have no write `fence`, because every replica runs
-    this class, not only the leader.
+    The callback `use` receives the Secret's content whenever that changes. Failed writes are logged and retried
+    indefinitely. `client` must not restrict writes to the leader (no `Fence`), because every replica runs this class.
     """
 
     def __init__(
@@ -261,7 +270,7 @@ class CertificateSecret:
         return max(1.0, (wanted.next_look(self._lives) - now).total_seconds())
 
     def _left_to_its_keeper(self) -> float:
-        """Return how many more seconds to wait for the external manager to recreate a deleted Secret."""
+        """Return the seconds left to wait for another tool, such as cert-manager, to recreate the deleted Secret."""
         if self._told is None or self._told.authority is not None:
             return 0.0
         now = self._clock.monotonic()
@@ -271,7 +280,7 @@ class CertificateSecret:
     def _mended(self, now: datetime) -> Held:
         """Return new content for a corrupted Secret, with a certificate from the CA that clients already trust.
 
-        To get a new CA, delete the Secret.
+        A new CA is created only if the previous CA is unknown or no longer valid. To force a new CA, delete the Secret.
         """
         last = self._told.authority if self._told is not None else None
         if self._told is None or last is None or not last.pair.is_valid(now):

@@ -1,7 +1,7 @@
 """Creates and reads a self-signed CA and the certificates that it issues (ADM-25).
 
-Certificates and keys are PEM, and times are aware UTC. Import this module only when needed, because `cryptography`
-costs 16 MiB.
+Certificates and keys are in PEM format, and times are timezone-aware UTC datetimes. Import this module only when
+needed, because the `cryptography` library uses 16 MiB of memory.
 """
 
 from __future__ import annotations
@@ -44,11 +44,14 @@ class Pair:
 
     @property
     def made(self) -> datetime:
-        """The time of creation. The validity period starts earlier, to allow for clock skew."""
+        """The time at which the certificate was created. Its validity starts before that, to allow for clock skew."""
         return self.begins + min(_BACKDATED, (self.ends - self.begins) / 2)
 
     def is_valid(self, now: datetime) -> bool:
-        """Whether the certificate is valid at `now`. It may not be valid yet if the clock was ahead at its creation."""
+        """Whether the certificate is valid at `now`.
+
+        A certificate that was created while the clock was ahead may not be valid yet.
+        """
         return self.begins <= now < self.ends
 
     def renewal(self) -> datetime:
@@ -89,7 +92,7 @@ class Authority:
         return cls(Pair(_pem(certificate), _key_pem(key)))
 
     def issue(self, names: Sequence[str], *, now: datetime | None = None, life: timedelta = CERTIFICATE_LIFE) -> Pair:
-        """Issue a server certificate for these DNS names and IP addresses. It expires no later than the CA."""
+        """Issue a server certificate for these DNS names and IP addresses. The certificate never outlives the CA."""
         now = now or datetime.now(UTC)
         issuer = _read(self.pair.certificate)
         signer = serialization.load_pem_private_key(self.pair.key, None)
@@ -117,7 +120,7 @@ class Authority:
         return True
 
     def is_sound(self) -> bool:
-        """Whether certificate and key can be read and belong together."""
+        """Whether the CA's certificate and private key can be read and match each other."""
         try:
             key = serialization.load_pem_private_key(self.pair.key, None)
             return (

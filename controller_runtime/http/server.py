@@ -1,6 +1,7 @@
-"""A small HTTP server that runs in the manager's HTTP stage. Probes, metrics and webhooks each use their own port.
+"""A small HTTP server for probes, metrics or webhooks, which each use their own port.
 
-It is built on aiohttp, with the connection limits of `bounds`.
+The manager starts these servers first (`Stage.HTTP`). The server is built on aiohttp, and the module `bounds`
+limits its connections.
 """
 
 from __future__ import annotations
@@ -96,7 +97,8 @@ class HttpServer:
 def metrics_route(render: Render, *, authorizer: ApiServerAuthorizer | None = None) -> web.RouteDef:
     """Return the `/metrics` route. With `authorizer`, only callers that the API server permits can read it (OBS-3).
 
-    It then responds with 401 without a valid bearer token, 403 without permission, and 503 if the review fails.
+    A caller without a valid bearer token then gets a 401, and a caller without permission gets a 403. If the token
+    cannot be checked with the API server, the response is a 503.
     """
 
     async def handle(request: web.Request) -> web.Response:

@@ -1,7 +1,10 @@
 """Server TLS with a certificate that can be replaced while serving (trap 44).
 
-A new pair is tested in a scratch context before the live one loads it. New handshakes use it, and existing connections
-continue. `certificates` is imported only to create a certificate, because `cryptography` costs 16 MiB.
+A new certificate and key are first tested in a temporary TLS context, and then loaded into the server's context. New
+connections use the new certificate, and existing connections are not affected.
+
+The module `certificates` is imported only when a certificate must be created, because the `cryptography` library uses
+16 MiB of memory.
 """
 
 from __future__ import annotations
@@ -55,7 +58,10 @@ def check_pair(*, certificate: bytes, key: bytes) -> None:
 
 
 def self_signed(common_name: str) -> ServerTls:
-    """Return a `ServerTls` with a new self-issued certificate for that name, for clients that do not verify it."""
+    """Return a `ServerTls` with a new self-issued certificate for `common_name`.
+
+    Use it only for clients that do not verify the server's certificate.
+    """
     from controller_runtime.http.certificates import Authority
 
     tls = ServerTls()
@@ -77,7 +83,10 @@ def _new_context() -> ssl.SSLContext:
 
 
 def _load(context: ssl.SSLContext, pem: bytes) -> None:
-    """Load a PEM key and certificate into `context`. `ssl` needs a file, so use an in-memory file where available."""
+    """Load a PEM key and certificate into `context`.
+
+    The `ssl` module reads only from files, so this function writes a temporary file, in memory if the system allows.
+    """
     if not hasattr(os, "memfd_create"):
         with tempfile.TemporaryDirectory() as folder:
             file = Path(folder, "tls.pem")

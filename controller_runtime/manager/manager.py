@@ -1,9 +1,11 @@
-"""The manager: starts the components ("parts") of a process in four stages and shuts them down in order.
+"""The manager, which starts the components of a process in four stages and shuts them down in order.
 
-The start order is HTTP, CACHES, WARM, then LEADER while the lease is held. The stop order is LEADER, the election,
-WARM, CACHES, HTTP. The lease is released only after the workers have stopped, and the event recorder is flushed when
-the HTTP stage stops. Losing the lease stops only LEADER: the caches keep running and the process becomes a warm
-standby.
+The stages (see `Stage`) start in the order HTTP, CACHES, WARM, LEADER. The LEADER stage runs only while this process
+holds the leader lease. Losing the lease stops only that stage: the caches keep running, so the process is ready to
+become the leader again.
+
+At shutdown, the LEADER stage stops first, then the election, then WARM, CACHES and HTTP. The lease is released only
+after the workers have stopped. The event recorder is flushed when the HTTP stage stops.
 """
 
 from __future__ import annotations
@@ -36,25 +38,25 @@ class Elector(Protocol):
     fence: Fence
 
     async def wait_leading(self) -> None:
-        """Return once the lease is held."""
+        """Wait until this process holds the leader lease."""
 
     async def wait_lost(self) -> str:
-        """Return once the lease is lost, with the reason."""
+        """Wait until this process loses the leader lease, then return the reason."""
 
     async def stop(self, *, release: bool = True) -> None:
         """End the election; release the lease unless `release` is False."""
 
 
 class Manager:
-    """Runs the parts of a process, such as servers and controllers, until a signal, a call to `stop`, or a failure.
+    """Runs the components of a process, such as servers and controllers, until a signal, a `stop` call or a failure.
 
     - The first SIGTERM or SIGINT starts a graceful shutdown, limited to `shutdown_timeout` seconds (default 30; keep it
       below the Pod's grace period). A second signal exits immediately.
-    - `run` returns the exit code: 0 after a graceful shutdown, 1 if a part failed. Cancellation is not a failure.
-    - A part that ignores cancellation is logged. It forces an immediate exit only if it would outlive a lost lease
-      (trap 28) or the shutdown timeout.
-    - The HTTP stage and the caches keep running for `linger` seconds after a graceful shutdown begins, because
-      endpoints still list this Pod (trap 45).
+    - `run` returns the exit code: 0 after a graceful shutdown, 1 if a component failed. Cancellation is not a failure.
+    - A component that ignores cancellation is logged. The process exits immediately only if the component is still
+      running when a lost lease is about to expire (trap 28), or when the shutdown timeout ends.
+    - The HTTP stage and the caches keep running for `linger` seconds after a graceful shutdown begins, because Services
+      still send requests to this Pod for a while (trap 45).
     - Without an elector, the LEADER stage starts without waiting for a lease.
     """
 
@@ -92,7 +94,7 @@ class Manager:
 
     @property
     def is_stopping(self) -> bool:
-        """Whether shutdown has begun. Readiness fails from then on (trap 45)."""
+        """Whether shutdown has begun. The readiness probe fails once this is true (trap 45)."""
         return self._stop_requested.is_set()
 
     def stop(self) -> None:
@@ -100,7 +102,7 @@ class Manager:
         self._stop_requested.set()
 
     async def run(self) -> int:
-        """Start all parts, wait for a stop request or a failure, stop them, and return the exit code."""
+        """Start all components, and stop them after a stop request or a failure. Return the process's exit code."""
         async with anyio.create_task_group() as root:
             try:
                 if self._handle_signals:
@@ -133,7 +135,7 @@ class Manager:
         return group
 
     async def _lead_once(self, elector: Elector, root: anyio.abc.TaskGroup) -> None:
-        """Wait for the lease, run the LEADER stage while it is held, then stop the stage."""
+        """Wait until this process becomes the leader, then run the LEADER stage until the lease is lost."""
         await elector.wait_leading()
         _logger.info("this process is now the leader")
         group = self._open(Stage.LEADER, root)

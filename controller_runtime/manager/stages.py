@@ -1,4 +1,4 @@
-"""The stages of a process, the protocols of its parts, and the task group that runs one stage."""
+"""The startup stages of a process, the interfaces of its components, and the task group that runs one stage."""
 
 from __future__ import annotations
 
@@ -23,38 +23,42 @@ class Stage(IntEnum):
     HTTP = 0
     """Probes, metrics, webhooks and the event recorder. Conversion webhooks must serve before caches can list.
 
-    The manager waits only for the servers of this stage, not for its informers, so that a missing permission for one of
-    them does not block startup.
+    The manager waits only for the servers of this stage, not for its informers, so that a missing permission for an
+    informer does not block startup.
     """
     CACHES = 1
     """Informers. The next stage starts when all have synced."""
     WARM = 2
     """Components that run on every replica, whether or not it is the leader."""
     LEADER = 3
-    """Parts that run only on the leader. They start each time the lease is acquired and stop when it is lost."""
+    """Components that run only on the leader. They start each time the lease is acquired and stop when it is lost."""
 
 
 class Runnable(Protocol):
     """A component that the manager runs, such as a server, an informer or a controller."""
 
     async def run(self) -> None:
-        """Run until cancelled. A one-time task may return early. An exception shuts the process down gracefully.
+        """Run until cancelled. A component that has only a one-time job may return early.
 
-        A part of the LEADER stage may be run again after it was cancelled.
+        If this method raises, the manager shuts the process down gracefully. In the LEADER stage, this method may be
+        called again after it was cancelled.
         """
 
 
 @runtime_checkable
 class Synced(Protocol):
-    """A part, such as an informer, that must sync before the next stage starts. Ignored in the HTTP stage."""
+    """A component, such as an informer, that must sync before the next startup stage begins.
+
+    In the HTTP stage, the manager does not wait for components to sync.
+    """
 
     async def wait_synced(self) -> None:
-        """Return once the first list is complete."""
+        """Wait until the component has received its first complete list from the API server."""
 
 
 @runtime_checkable
 class Started(Protocol):
-    """A part, such as a server, that must be serving before the next stage starts."""
+    """A component, such as a server, that must be serving before the next startup stage begins."""
 
     async def wait_started(self) -> None:
         """Wait until the component is serving."""
@@ -62,7 +66,7 @@ class Started(Protocol):
 
 @runtime_checkable
 class Flushable(Protocol):
-    """A part, such as the event recorder, that sends pending data before it is stopped (trap 46)."""
+    """A component, such as the event recorder, that sends pending data before it is stopped (trap 46)."""
 
     async def flush(self, timeout: float) -> None:  # noqa: ASYNC109 - a bound the part keeps by itself
         """Send all pending data, taking at most `timeout` seconds."""
@@ -77,10 +81,10 @@ class Part:
 
 
 class StageGroup:
-    """Runs the components of one stage, each in a task that has the component's name.
+    """Runs the components of one startup stage, each in a task that has the component's name.
 
-    Tasks are cancelled once, through asyncio, and then awaited. A cancelled anyio scope would cancel them again in
-    every loop iteration, which keeps a core busy until they stop.
+    To stop, each task is cancelled once through asyncio and then awaited. An anyio cancel scope is not used, because it
+    would cancel the tasks again in every loop iteration and keep a CPU core busy until they stop.
     """
 
     def __init__(self, stage: Stage, parts: Sequence[Part], *, on_failure: Callable[[Part, Exception], None]) -> None:
@@ -94,11 +98,11 @@ class StageGroup:
 
     @property
     def still_running(self) -> list[str]:
-        """Names of the parts that have not ended."""
+        """The names of this stage's components whose tasks have not finished."""
         return [task.get_name() for task in self._tasks if not task.done()]
 
     async def run(self) -> None:
-        """Run all parts until each has ended."""
+        """Run all components of the stage, and return when all have finished."""
         try:
             if not self._stopping:
                 async with asyncio.TaskGroup() as group:
@@ -108,7 +112,10 @@ class StageGroup:
             self._ended.set()
 
     async def wait_ready(self) -> None:
-        """Wait until every `Synced` or `Started` component is ready. Every 30 s, log the awaited one (trap 48)."""
+        """Wait until every `Synced` or `Started` component is ready.
+
+        Every 30 s, log which component is not ready yet (trap 48).
+        """
         await self._begun.wait()
         await asyncio.sleep(0)  # let each part start before the next stage does
         for part in self._parts:
@@ -125,7 +132,10 @@ class StageGroup:
         return False
 
     async def stop(self, seconds: float) -> bool:
-        """Flush and cancel all components, then wait up to `seconds` for them. Return True if all stopped (trap 28)."""
+        """Flush and cancel all components, then wait up to `seconds` for them to stop.
+
+        Return True if all of them stopped in time (trap 28).
+        """
         for part in self._parts:
             if isinstance(part.runnable, Flushable) and part.name in self.still_running:
                 await self._flush(part, part.runnable, min(_FLUSH_SECONDS, seconds / 2))

@@ -16,7 +16,10 @@ Check = Callable[[], str | None]
 
 
 class Health:
-    """The liveness and readiness checks of one process. A probe without checks succeeds as soon as the server is up."""
+    """The liveness and readiness checks of one process.
+
+    If no checks were added for a probe, that probe succeeds as soon as the HTTP server is running.
+    """
 
     def __init__(self) -> None:
         self._live: dict[str, Check] = {}

@@ -11,9 +11,9 @@ _logger = logging.getLogger(__name__)
 
 
 class LoopLag:
-    """A runnable that sleeps for `interval` seconds (default 0.25) at a time and reports how late it woke up.
+    """Measures event loop lag by sleeping repeatedly and passing to `report` how many seconds late it woke up.
 
-    Lags above `warn_above` seconds (default 1) are logged.
+    Each sleep lasts `interval` seconds (default 0.25). Lags above `warn_above` seconds (default 1) are logged.
     """
 
     name = "loop lag"
@@ -32,7 +32,7 @@ class LoopLag:
         self._warn_above = warn_above
 
     async def run(self) -> None:
-        """Measure until cancelled."""
+        """Measure and report the event loop's lag until cancelled."""
         while True:
             asked = self._clock.monotonic()
             await self._clock.sleep(self._interval)

@@ -1,7 +1,8 @@
-"""The runtime's Prometheus metrics, with the standard controller metric names (OBS-2), in their own registry.
+"""The runtime's Prometheus metrics. They use the standard metric names of Kubernetes controllers (OBS-2).
 
-Series with known labels start at 0. Queue depths, running times and cache sizes are read at scrape time. The classes
-here implement `protocols`.
+The metrics have their own registry. A series whose labels are known in advance is exported as 0 from the start.
+Queue depths, running times and cache sizes are read at scrape time. The classes here implement the interfaces in
+the module `protocols`.
 """
 
 from __future__ import annotations
@@ -84,28 +85,35 @@ class RuntimeMetrics:
         )
 
     def controller(self, name: str) -> ControllerCounts:
-        """Return the metrics of one controller. New series start at 0."""
+        """Return the object that records the metrics of the controller `name`. New series start at 0."""
         return ControllerCounts(self._controllers, name)
 
     def queue(self, name: str, *, controller: str | None = None) -> QueueCounts:
-        """Return the metrics of one queue. New series start at 0. `controller` defaults to the queue's name."""
+        """Return the object that records the metrics of the work queue `name`. New series start at 0.
+
+        `controller` is the value of the `controller` label. It defaults to `name`.
+        """
         return QueueCounts(self._queues, self._scraped, name, controller or name)
 
     def watch_cache(self, resource: str | CacheView | None = None, cache: CacheView | None = None) -> None:
-        """Publish an informer's size, relists and failures under the name `resource`.
+        """Export the metrics of an informer: its numbers of cached objects, full lists and failures.
 
-        If the informer is the only argument, its own `resource` is the name.
+        Call `watch_cache(name, informer)` to choose the value of the `resource` label, or `watch_cache(informer)`
+        to use `informer.resource`.
         """
         informer: Any = resource if cache is None else cache
         self._scraped.caches[resource if isinstance(resource, str) else str(informer.resource)] = informer
 
     def request(self, code: str, method: str, seconds: float) -> None:
-        """Count one attempt of a request. Pass this method as a client's `metrics`."""
+        """Record one attempt of an API request. Pass this method as the `metrics` argument of a `Client`."""
         self._requests.labels(code, method).inc()
         self._request_seconds.labels(method).observe(seconds)
 
     def certificate(self, server: str, ends: float) -> None:
-        """Record when a server's certificate expires, in seconds since the epoch. Call it for each new certificate."""
+        """Record when a server's certificate expires, in seconds since the epoch.
+
+        Call this method for each new certificate.
+        """
         self._certificates.labels(server).set(ends)
 
     def loop_lag(self, seconds: float) -> None:
@@ -113,7 +121,10 @@ class RuntimeMetrics:
         self._lag.observe(seconds)
 
     def render(self, accept: str = "") -> tuple[bytes, str]:
-        """Return all metrics in the format that the `Accept` header requests, and the content type."""
+        """Return the encoded metrics and their content type.
+
+        `accept` is the `Accept` header that selects the format.
+        """
         encoder, content_type = choose_encoder(accept)
         return encoder(self.registry), content_type
 
@@ -223,19 +234,19 @@ class QueueCounts:
         self._scraped.queues[self._labels] = queue
 
     def added(self) -> None:
-        """Count a key that was added to the queue and was not already in it."""
+        """Count an object key that was added to the work queue and was not already queued."""
         self._adds.inc()
 
     def retried(self) -> None:
-        """Count a key that was added to the queue with a delay."""
+        """Count an object key that was added to the work queue with a delay."""
         self._retries.inc()
 
     def handed_out(self, *, waited: float) -> None:
-        """Record that a worker took a key that had been ready for `waited` seconds."""
+        """Record that a worker took an item from the queue. The item had waited `waited` seconds for a worker."""
         self._waited.observe(waited)
 
     def finished(self, *, ran: float) -> None:
-        """Record that a worker finished processing a key after `ran` seconds."""
+        """Record that a worker finished processing a queue item, which took `ran` seconds."""
         self._ran.observe(ran)
 
 
@@ -335,7 +346,10 @@ class _Scraped(Collector):
         self._clock = clock
 
     def describe(self) -> Iterator[Metric]:
-        """Return no descriptions. The registry uses them only to detect duplicate names, and there are none."""
+        """Return no metric descriptions.
+
+        The registry would use them only to detect duplicate metric names, and this collector's names are unique.
+        """
         return iter(())
 
     def collect(self) -> Iterator[Metric]:

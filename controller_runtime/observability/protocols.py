@@ -1,4 +1,4 @@
-"""The runtime's metrics as protocols, so that instrumented code does not depend on Prometheus.
+"""Interfaces for recording the runtime's metrics, so that instrumented code does not depend on Prometheus.
 
 `observability.metrics` implements them, and `SILENT` is a no-op implementation for code that records no metrics.
 """
@@ -13,10 +13,10 @@ class QueueView(Protocol):
     """The values read from a queue at scrape time."""
 
     def depths(self) -> Mapping[int, int]:
-        """Return the number of ready keys by priority. Delayed keys are not counted."""
+        """Return how many queue items are ready to process, by priority. Items that are still delayed do not count."""
 
     def running_seconds(self) -> list[float]:
-        """Return the elapsed seconds of each key that is being processed."""
+        """Return for how many seconds each reconcile in progress has been running."""
 
 
 class QueueMetrics(Protocol):
@@ -26,16 +26,16 @@ class QueueMetrics(Protocol):
         """Register the queue whose depth and running times are read at each scrape."""
 
     def added(self) -> None:
-        """Count a key that was added to the queue and was not already in it."""
+        """Count an object key that was added to the work queue and was not already queued."""
 
     def retried(self) -> None:
-        """Count a key that was added to the queue with a delay."""
+        """Count an object key that was added to the work queue with a delay."""
 
     def handed_out(self, *, waited: float) -> None:
-        """Record that a worker took a key that had been ready for `waited` seconds."""
+        """Record that a worker took an item from the queue. The item had waited `waited` seconds for a worker."""
 
     def finished(self, *, ran: float) -> None:
-        """Record that a worker finished processing a key after `ran` seconds."""
+        """Record that a worker finished processing a queue item, which took `ran` seconds."""
 
 
 class ControllerMetrics(Protocol):
@@ -51,7 +51,10 @@ class ControllerMetrics(Protocol):
         """Record that a worker's reconcile ended, with any outcome. Called once for each call to `started`."""
 
     def finished(self, *, result: str, seconds: float) -> None:
-        """Record a reconcile that was not cancelled. `result` is success, error, requeue or requeue_after."""
+        """Record the result and the duration of a reconcile. Not called for a cancelled reconcile.
+
+        `result` is `success`, `error`, `requeue` or `requeue_after`.
+        """
 
     def failed(self, *, terminal: bool, timed_out: bool) -> None:
         """Count a failed reconcile. Called in addition to `finished`."""
@@ -82,7 +85,11 @@ class CacheView(Protocol):
 
     @property
     def counts(self) -> Mapping[str, int]:
-        """Counters: `list`, `watch`, `event`, `bookmark` and `undecodable`. Every other key is a kind of failure."""
+        """The informer's counters, by name.
+
+        `list`, `watch`, `event` and `bookmark` count normal activity, and `undecodable` counts unreadable objects.
+        Every other counter counts one kind of watch failure.
+        """
 
     @property
     def store(self) -> Sized | CachedObjects:
@@ -97,7 +104,7 @@ class CachedObjects(Protocol):
     """A cache that can list its objects."""
 
     def values(self) -> Collection[object]:
-        """All objects."""
+        """Return all cached objects."""
 
 
 class _Silent:

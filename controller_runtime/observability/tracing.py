@@ -1,9 +1,12 @@
-"""Tracing, configured by the standard variables (OBS-4). The SDK is not imported unless an endpoint is set.
+"""OpenTelemetry tracing, configured by the standard `OTEL_*` environment variables (OBS-4).
+
+The OpenTelemetry SDK is imported only if an endpoint is set.
 
 `OTEL_EXPORTER_OTLP_ENDPOINT` or `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` turns tracing on. `OTEL_SDK_DISABLED=true` or
 `OTEL_TRACES_EXPORTER=none` turns it off. The protocol is OTLP over HTTP. The SDK itself reads sampling
-(`OTEL_TRACES_SAMPLER`), resource attributes, headers, timeouts and batch sizes. `RequestSpans` creates a client span
-for each API request inside a sampled span.
+(`OTEL_TRACES_SAMPLER`), resource attributes, headers, timeouts and batch sizes.
+
+`RequestSpans` creates a client span for each API request that is made as part of a sampled trace.
 """
 
 from __future__ import annotations
@@ -39,16 +42,21 @@ class Tracing(Protocol):
         """Return a tracer, which is a no-op when tracing is off."""
 
     def shut_down(self) -> None:
-        """Export the remaining spans. It blocks for up to three seconds, so call it when the loop is otherwise idle."""
+        """Export the remaining spans.
+
+        This call blocks for up to three seconds, so make it when the event loop has nothing else to do.
+        """
 
 
 def set_up_tracing(
     *, service_name: str, service_version: str, service_instance: str, environ: Mapping[str, str] | None = None
 ) -> Tracing:
-    """Set up tracing from the environment. `OTEL_SERVICE_NAME` and resource attributes override the given names.
+    """Set up tracing from the `OTEL_*` environment variables.
+
+    `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence over the `service_*` arguments.
 
     Raises:
-        TracingError: the SDK rejects a value. For most invalid values it only logs and uses the default.
+        TracingError: the SDK rejects a value. For most invalid values, the SDK just logs and uses its default.
     """
     variables = os.environ if environ is None else environ
     if not _is_wanted(variables):
@@ -118,11 +126,12 @@ def _sdk(defaults: Mapping[str, str]) -> Tracing:
 
 
 class RequestSpans:
-    """A `RequestObserver` that creates a CLIENT span for each request made inside a sampled span.
+    """A `RequestObserver` that creates a client span for each API request that is made as part of a sampled trace.
 
-    The parent span may already have ended, because work started by a reconcile can outlive it. `server` is the API
-    server's URL. Only a 5xx or a missing response marks the span as failed; a conflict or a missing object is recorded
-    as an attribute.
+    `server` is the API server's URL. A span is marked as failed only after a 5xx response or no response. Other errors,
+    such as a conflict or a missing object, are recorded as span attributes.
+
+    The parent span may already have ended, because work that a reconcile started can continue after the reconcile.
     """
 
     def __init__(self, tracer: trace.Tracer, *, server: str = "") -> None:

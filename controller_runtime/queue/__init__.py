@@ -1,4 +1,7 @@
-"""A queue of keys with priorities, delays and backoff. One worker at a time processes a key."""
+"""A work queue of object keys (`name` or `namespace/name`), with priorities, delays and backoff.
+
+Two workers never process the same key at the same time.
+"""
 
 from controller_runtime.queue.backoff import Backoff
 from controller_runtime.queue.work_queue import Priority, QueueShutDown, Request, WorkQueue

@@ -1,4 +1,4 @@
-"""The retry delay for a key that keeps failing."""
+"""The delay before a failed reconcile is retried. It grows while the reconciles of the same object keep failing."""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
-"""The work queue, which decides which key is processed next and when.
+"""The work queue, which decides which object is reconciled next and when.
 
-A dict holds one entry per pending key. Ready keys are in a heap ordered by priority, and delayed keys in a heap ordered
-by time. Heap nodes are not removed from the middle: a node whose ticket differs from its entry's is skipped. One loop
-timer moves keys from waiting to ready. All methods except `get` are synchronous and therefore atomic.
+The queue contains object keys (`name` or `namespace/name`), with one `_Entry` per pending key. Keys that are ready to
+process are in a heap ordered by priority. Delayed keys are in a heap ordered by time, and a single timer moves them to
+the first heap when they are due.
+
+Items are never removed from the middle of a heap. Instead, each item has a number (its ticket), and an item is skipped
+if its entry now has another ticket. All methods except `get` are synchronous and therefore atomic.
 """
 
 from __future__ import annotations
@@ -28,11 +31,11 @@ _logger = logging.getLogger(__name__)
 MAX_TRIGGERS = 8
 """The maximum number of trigger names kept per key. It limits the size of spans."""
 _SLACK = 64
-"""A heap is rebuilt when it has more than two nodes per pending key, plus this many."""
+"""A heap is rebuilt when its length exceeds twice the number of queued keys plus this number."""
 
 
 class Priority(IntEnum):
-    """The priority of a key. Workers receive keys with higher values first. Any other integer works too."""
+    """The priority of a key in the work queue. Higher priorities are processed first. Any integer is allowed."""
 
     LOW = -100
     """For keys from an initial list or a resync."""
@@ -47,7 +50,7 @@ class QueueShutDown(Exception):  # noqa: N818 - not an error: the way a worker l
 
 
 class Request(msgspec.Struct, frozen=True):
-    """A request to reconcile one key, as a worker receives it from the queue."""
+    """A request to reconcile one object, as a worker receives it from the queue."""
 
     key: str
     """`name` or `namespace/name`."""
@@ -59,14 +62,14 @@ class Request(msgspec.Struct, frozen=True):
 
 @dataclass(slots=True, eq=False)
 class _Entry:
-    """The pending state of one key."""
+    """A key that is waiting in the queue, with its priority and due time."""
 
     key: str
     priority: int
     due: float
     """The loop time at which the key is due, before `min_interval` is applied."""
     ticket: int = -1
-    """The ID of this entry's current heap node, or -1 while the key is being processed."""
+    """The ID of this entry's current heap item, or -1 while the key is being processed."""
     ready_order: int = -1
     """The position among ready keys of the same priority, or -1 until the key is ready."""
     ready_since: float = math.nan
@@ -75,7 +78,7 @@ class _Entry:
 
 @dataclass(slots=True, eq=False)
 class _Run:
-    """A key that is being processed."""
+    """A queue entry that a worker is processing, and the time at which the worker started."""
 
     entry: _Entry
     since: float
@@ -85,14 +88,16 @@ _Node = TypeVar("_Node", bound=tuple[Any, ...])
 
 
 class WorkQueue:
-    """A deduplicating queue of keys.
+    """A queue of the keys of objects to reconcile. A key that is added several times is queued only once.
 
-    - A key is handed out at least once after each add, and never to two workers at the same time (trap 19).
-    - An add never delays a key: the earliest due time and the highest priority win (trap 21).
-    - A key is handed out at most once per `min_interval`. Adds in between are merged.
-    - If `get` is cancelled after it received a key, the key returns to its position (trap 20).
-    - After `shut_down`, waiting `get` calls raise `QueueShutDown`, adds are ignored and pending keys are dropped.
-      Nothing is lost, because a new process lists everything again (trap 23).
+    - After each `add`, a worker receives the key at least once. Two workers never have the same key at the
+      same time (trap 19).
+    - Adding a key that is already queued never postpones it: the earliest due time and the highest
+      priority win (trap 21).
+    - Workers receive the same key at most once per `min_interval`. Calls to `add` in between are merged.
+    - If `get` is cancelled after it received a key, the key returns to its position in the queue (trap 20).
+    - After `shut_down`, waiting `get` calls raise `QueueShutDown`, `add` does nothing and pending keys are dropped. No
+      work is lost, because the next process lists all objects again (trap 23).
 
     All calls must come from one event loop, whose clock the queue uses. A worker must call `done` in a `finally`.
     """
@@ -127,10 +132,10 @@ class WorkQueue:
     # ------------------------------------------------------------------------------------------------ adding
 
     def add(self, key: str, *, priority: int = Priority.NORMAL, after: float = 0.0, trigger: str | None = None) -> None:
-        """Enqueue `key`, to be handed out after `after` seconds (immediately by default).
+        """Add `key` to the queue. A worker can receive it after `after` seconds (immediately by default).
 
-        `trigger` is a low-cardinality name of the cause, kept until the key is handed out. A negative delay counts as
-        zero, and one that is not finite raises ValueError.
+        A negative delay counts as zero. A delay that is not finite raises ValueError. `trigger` is a short, fixed name
+        for the reason why the key was added. The worker receives it in `Request.triggers`.
         """
         if self._shut_down:
             return
@@ -157,7 +162,7 @@ class WorkQueue:
             self._hand_out(now)
 
     def add_rate_limited(self, key: str, *, priority: int = Priority.NORMAL, trigger: str | None = None) -> None:
-        """Count a failure of `key` and add it after its backoff."""
+        """Count a failure of `key`, and queue the key again with a delay that grows with each failure."""
         if self._shut_down:
             return
         failures = self._failures.get(key, 0)
@@ -167,14 +172,18 @@ class WorkQueue:
     def forget(self, key: str) -> None:
         """Reset the failure count of `key`.
 
-        A count that is never reset leaks memory, and delays retries for a new object with the same name (trap 22).
+        Without this call, the count would stay in memory, and would slow down the retries of a new object with the
+        same name (trap 22).
         """
         self._failures.pop(key, None)
 
     # -------------------------------------------------------------------------------------------- handing out
 
     async def get(self) -> Request:
-        """Wait for the next ready key and take it. Raises QueueShutDown after `shut_down`."""
+        """Wait until a key is ready to process, and return it as a `Request`.
+
+        Raises QueueShutDown after `shut_down`.
+        """
         now = self._now()
         entry = self._pop_ready()
         if entry is not None:
@@ -193,7 +202,10 @@ class WorkQueue:
             raise
 
     def done(self, key: str) -> None:
-        """Finish processing `key`, and requeue it once if it was added meanwhile. Call it in a `finally` (trap 20)."""
+        """Report that a worker has finished processing `key`. Call this method in a `finally` block (trap 20).
+
+        If the key was added again while it was being processed, it is now queued once more.
+        """
         run = self._running.pop(key, None)
         if run is None:
             return
@@ -223,7 +235,7 @@ class WorkQueue:
     # ---------------------------------------------------------------------------------------------- looking
 
     def __len__(self) -> int:
-        """Number of pending keys, ready or not."""
+        """Return the number of queued keys, including those whose delay has not passed yet."""
         return len(self._entries)
 
     def failures(self, key: str) -> int:
@@ -238,13 +250,16 @@ class WorkQueue:
         return self._run_seconds.get(key, 0.0)
 
     def depths(self) -> Mapping[int, int]:
-        """Return the number of ready keys by priority. The result is empty without workers, as on a non-leader."""
+        """Return how many keys are ready to process, by priority.
+
+        The result is empty if no workers are running, for example on a replica that is not the leader.
+        """
         if not self._has_workers():
             return {}
         return Counter(node[3].priority for node in self._ready if node[2] == node[3].ticket)
 
     def running_seconds(self) -> list[float]:
-        """Return the elapsed time of each key that is being processed."""
+        """Return for how many seconds each reconcile in progress has been running."""
         if not self._running:
             return []
         now = self._now()
@@ -257,7 +272,7 @@ class WorkQueue:
         return asyncio.get_running_loop().time()
 
     def _place(self, entry: _Entry, now: float) -> None:
-        """Push a new heap node for `entry`, which makes its older nodes stale."""
+        """Push `entry` onto the heap of ready keys or of delayed keys. Its previous heap items become outdated."""
         entry.ticket = next(self._numbers)
         due = max(entry.due, self._not_before.get(entry.key, entry.due))
         if due > now:
@@ -272,7 +287,7 @@ class WorkQueue:
         self._ready = _without_void_nodes(self._ready, live=len(self._entries))
 
     def _hand_out(self, now: float) -> None:
-        """Give ready keys to waiting `get` calls."""
+        """Pass keys that are ready to process to the workers that are waiting in `get`."""
         while self._getters:
             if self._getters[0].done():  # cancelled, and its task has not run yet
                 self._getters.popleft()
@@ -298,9 +313,10 @@ class WorkQueue:
         return Request(entry.key, tuple(entry.triggers), waited)
 
     def _put_back(self, key: str) -> None:
-        """Requeue a key that a cancelled `get` had already received.
+        """Return a key to the queue, because the `get` call that received it was cancelled.
 
-        The key keeps its position and triggers. Any add of the same key in the meantime is merged into it.
+        The key keeps its position and its triggers. If the same key was added in the meantime, the two
+        entries are merged.
         """
         run = self._running.pop(key, None)
         if run is None or self._shut_down:
@@ -316,7 +332,10 @@ class WorkQueue:
         self._hand_out(now)
 
     def _keep_apart(self, key: str, run: _Run, now: float) -> None:
-        """Record the earliest time at which `key` may be handed out again, and drop expired records."""
+        """Enforce `min_interval` by recording the earliest time at which `key` may be processed again.
+
+        Also forget the recorded times that have passed.
+        """
         self._run_seconds[key] = now - run.since
         not_before = run.since + self._interval(key)
         self._not_before.pop(key, None)
@@ -354,7 +373,10 @@ class WorkQueue:
         self._timer = asyncio.get_running_loop().call_at(due, self._wake_up, due)
 
     def _wake_up(self, due: float) -> None:
-        """Move every due key from waiting to ready. The loop may call this slightly before `due`."""
+        """Move the delayed keys that are now due to the heap of ready keys.
+
+        The event loop may call this method slightly before the time `due`.
+        """
         self._timer = None
         now = max(due, self._now())
         while self._waiting and self._waiting[0][0] <= now:
@@ -366,7 +388,10 @@ class WorkQueue:
 
 
 def _without_void_nodes(heap: list[_Node], *, live: int) -> list[_Node]:
-    """Return `heap`, rebuilt if most of its nodes are stale, so that memory stays proportional to the keys."""
+    """Return `heap`, without its outdated items if they are the majority.
+
+    This keeps memory use proportional to `live`, the number of queued keys.
+    """
     if len(heap) <= 2 * live + _SLACK:
         return heap
     kept = [node for node in heap if node[-2] == node[-1].ticket]

@@ -1,7 +1,7 @@
-"""Credentials from a kubeconfig's `auth-provider`: `oidc`, which kubectl still supports, and `gcp`, which it dropped.
+"""Gets credentials from the `auth-provider` of a kubeconfig user.
 
-The kubernetes-asyncio library handles `gcp`. This module implements `oidc` itself, because that library does not verify
-the issuer's certificate.
+Two providers are supported: `oidc`, and `gcp`, which kubectl itself no longer supports. The kubernetes-asyncio library
+handles `gcp`. This module implements `oidc` itself, because that library does not verify the issuer's certificate.
 """
 
 import base64
@@ -92,7 +92,10 @@ def _expiry(token: str) -> datetime | None:
 
 
 async def _refreshed(config: Mapping[str, str]) -> dict[str, str]:
-    """Get new tokens from the issuer with the refresh token. Return them under their kubeconfig field names."""
+    """Exchange the refresh token for new tokens at the OIDC issuer.
+
+    Return a dict with the kubeconfig fields `id-token` and `refresh-token`.
+    """
     missing = [name for name in ("refresh-token", "idp-issuer-url", "client-id") if not config.get(name)]
     if missing:
         raise ConfigError(f"it has no {missing[0]}; sign in again")
@@ -147,7 +150,7 @@ async def _ask(
 def _store(tokens: Mapping[str, str], path: Path, user: str) -> None:
     """Save the renewed tokens in the kubeconfig, while holding kubectl's lock file.
 
-    They must be saved because many issuers accept each refresh token only once.
+    The new tokens must be saved because many issuers accept each refresh token only once.
     """
     lock, real = path.with_name(f"{path.name}.lock"), path.resolve()
     try:

@@ -1,7 +1,7 @@
 """The verbs of the Kubernetes API. Every call has a deadline and returns the raw response body.
 
-A client belongs to one event loop, so the leader elector creates its own. Requests and watches use separate connection
-pools, so watches cannot starve requests.
+A client can be used in only one event loop, so the leader election thread creates a separate client. Requests and
+watches use separate connection pools, so watches cannot starve requests.
 """
 
 # ruff: noqa: ASYNC109 - a deadline is part of every call here, kept with `asyncio.timeout` inside
@@ -27,7 +27,7 @@ PODS: Final = Resource("", "v1", "pods", "Pod", namespaced=True)
 
 
 class Client(Exchange):
-    """Sends requests to one API server, by resource and name. See `Exchange` for retries and the leadership check."""
+    """Reads and writes objects on one API server. The base class `Exchange` handles retries and the leader check."""
 
     async def get(
         self, resource: Resource, name: str, *, namespace: str | None = None, timeout: float = DEFAULT_TIMEOUT
@@ -71,7 +71,7 @@ class Client(Exchange):
         """Create an object.
 
         If this method raises a `TransportError` whose `sent` is None, the object may have been created anyway. Set
-        `name` instead of `generateName`, so that you can check.
+        `name` instead of `generateName`, so that you can check whether the object exists.
         """
         query = {"fieldManager": field_manager}
         return await self._call("POST", resource, None, None, namespace, body=body, query=query, timeout=timeout)
@@ -132,7 +132,7 @@ class Client(Exchange):
         namespace: str | None = None,
         timeout: float = DEFAULT_TIMEOUT,
     ) -> bytes:
-        """POST to a subresource: `eviction`, `token`, `binding`."""
+        """POST to a subresource of an object, such as `eviction`, `token` or `binding`."""
         return await self._call("POST", resource, name, subresource, namespace, body=body, timeout=timeout)
 
     async def logs(
@@ -167,7 +167,7 @@ class Client(Exchange):
     ) -> bytes:
         """Delete an object. `uid` and `resource_version` are optional preconditions.
 
-        Returns the object if it still exists, or a `Status`.
+        The response body is the object if it still exists (for example because of a finalizer), or a `Status`.
         """
         preconditions = {"uid": uid, "resourceVersion": resource_version}
         options: dict[str, Any] = {

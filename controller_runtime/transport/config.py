@@ -1,7 +1,7 @@
 """The API server's address and credentials, and the reloading of tokens and certificates.
 
 `ClientConfig` is immutable and can be shared between threads. Each `Client` builds its own `Credentials` and `Trust`
-from it. `kubeconfig.load_config` creates one from a kubeconfig or a pod's service account.
+from the config. `kubeconfig.load_config` creates a `ClientConfig` from a kubeconfig or a pod's service account.
 """
 
 import asyncio
@@ -32,7 +32,10 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """The result of a credential plugin: an `Authorization` header or a PEM certificate and key, and the expiry."""
+    """A credential that a credential plugin returned, and its expiry time.
+
+    The credential is either an `Authorization` header, or a client certificate and key in PEM format.
+    """
 
     authorization: str | None = field(default=None, repr=False)
     cert_pem: str | None = field(default=None, repr=False)
@@ -42,10 +45,11 @@ class Credential:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientConfig:
-    """An API server and the credentials for it.
+    """The address of an API server and the credentials for it.
 
-    The first of `token_file`, `token`, `authorization` and `credential` that is set is used. Files are reread every 60
-    seconds and after a 401. `refresh` runs the credential plugin again.
+    The client authenticates with the first of these fields that is set: `token_file`, `token`, `authorization`,
+    `credential`. Token and certificate files are reread every 60 seconds, and the token file also after a 401.
+    `refresh` is a function that runs the credential plugin again.
     """
 
     server: str
@@ -108,11 +112,11 @@ class Credentials:
 
     @property
     def renewable(self) -> bool:
-        """Whether the credential can be reread or refreshed."""
+        """Whether a new credential can be obtained, by rereading the token file or rerunning the credential plugin."""
         return self._config.token_file is not None or self._config.refresh is not None
 
     async def authorization(self) -> str | None:
-        """Return the header, after rereading or renewing the credential if that is due.
+        """Return the `Authorization` header. First reread or renew the credential if that is due.
 
         Raises:
             ConfigError: the credential plugin failed, and its previous credential has expired.
@@ -122,7 +126,10 @@ class Credentials:
         return self._header
 
     async def rejected(self, header: str | None) -> bool:
-        """Renew the credential after a request with this `header` got a 401. Return whether a retry can help."""
+        """Renew the credential after a 401 response. Return whether retrying the request could succeed.
+
+        `header` is the `Authorization` header that the server rejected.
+        """
         if not self.renewable:
             return False
         async with self._renewing:
@@ -192,7 +199,7 @@ class Trust:
         self._enabled = config.server.startswith("https:")
 
     def context(self) -> ssl.SSLContext | bool:
-        """Return the context to connect with, or True (aiohttp's default) for plain HTTP."""
+        """Return the TLS context for a new connection. For plain HTTP, return True, which is aiohttp's default."""
         if not self._enabled:
             return True
         now = self._clock.monotonic()
@@ -202,7 +209,7 @@ class Trust:
         return self._context
 
     def suspect(self) -> None:
-        """Reread the certificate files before the next connection. Call this method after a connection has failed."""
+        """Make the next connection reread the certificate files. Call this method after a connection has failed."""
         self._next_look = 0.0
 
     def _look(self, now: float) -> None:
@@ -267,10 +274,12 @@ def _read(file: Path | None, text: str | None) -> str | None:
 def make_tls_context(
     authorities: str | None, certificate: tuple[str, str] | None, *, insecure: bool, server_name: str | None = None
 ) -> ssl.SSLContext:
-    """Make a client's TLS context from PEM texts. `server_name` replaces the host name of every connection.
+    """Build a client TLS context from CA certificates and an optional client certificate and key, all as PEM text.
+
+    If `server_name` is set, every connection uses it instead of the host name.
 
     Raises:
-        ssl.SSLError, ValueError: a text is not PEM of that kind, or the key does not match the certificate.
+        ssl.SSLError, ValueError: a certificate or key is not valid PEM, or the key does not match the certificate.
     """
     context = _Context(ssl.PROTOCOL_TLS_CLIENT)
     context.server_name = server_name

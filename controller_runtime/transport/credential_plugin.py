@@ -1,4 +1,4 @@
-"""Run a kubeconfig's credential plugin (`exec`) by the protocol of `client.authentication.k8s.io`."""
+"""Runs a kubeconfig's credential plugin (`exec`), following the `client.authentication.k8s.io` protocol."""
 
 import asyncio
 import base64
@@ -37,10 +37,11 @@ class _ExecCredential(msgspec.Struct, rename="camel"):
 
 @dataclass(frozen=True, slots=True)
 class CredentialPlugin:
-    """A credential plugin for one cluster.
+    """Runs the credential plugin (`exec` in a kubeconfig) for one cluster.
 
-    An `attended` plugin runs as under kubectl: it writes to our standard error, may use the terminal, and has no
-    deadline. Otherwise its standard error is discarded, because secrets must not reach a log.
+    `attended` means that a user is present. The plugin then runs as it would under kubectl: it shares this process's
+    standard error, may use the terminal, and has no timeout. Otherwise the plugin's standard error is discarded,
+    because secrets must not reach a log.
     """
 
     settings: Exec
@@ -107,7 +108,8 @@ class CredentialPlugin:
     async def _end(self, child: asyncio.subprocess.Process) -> None:
         """Kill the plugin's process if it is still running, and wait for it to exit.
 
-        Its child processes are killed too, unless the plugin is `attended`: one of them may be the user's browser.
+        The plugin's child processes are killed too, except when a user is present (`attended`). In that case, a child
+        process may be the browser that was opened for the sign-in.
         """
         with contextlib.suppress(ProcessLookupError):
             if self.attended:

@@ -1,7 +1,9 @@
-"""The errors of a request: `ApiError` and its subclasses for an error response, `TransportError` for no response.
+"""The exceptions that a request to the API server can raise.
 
-The subclass follows the `reason` in the server's `Status`, or the HTTP status if there is none. The message contains
-the method, the path, the status and the server's text.
+An error response raises `ApiError` or a subclass. If no response arrives, `TransportError` is raised.
+
+The `reason` in the server's `Status` determines the subclass. Without a reason, the HTTP status does. The message
+contains the method, the path, the status and the server's text.
 """
 
 from typing import ClassVar
@@ -10,7 +12,10 @@ import msgspec
 
 
 class Cause(msgspec.Struct, frozen=True, rename={"type": "reason"}):
-    """One cause of an error. `type` is a code such as `FieldValueInvalid` or `DisruptionBudget`; `field` is a path."""
+    """One cause of an API error.
+
+    `type` is a code such as `FieldValueInvalid` or `DisruptionBudget`. `field` is the path of the field concerned.
+    """
 
     type: str = ""
     message: str = ""
@@ -48,7 +53,11 @@ _NO_DETAILS = ErrorDetails()
 
 
 def decode_status(body: bytes | msgspec.Raw) -> Status:
-    """Decode a `Status`. For any other body, such as a proxy's error page, the first 512 bytes become the message."""
+    """Decode a response body as a `Status`.
+
+    If the body is something else, such as a proxy's error page, return a `Status` whose message is the first 512 bytes
+    of the body.
+    """
     try:
         return _STATUS.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -108,7 +117,7 @@ class Forbidden(ApiError):  # noqa: N818
 
 
 class Absent(ApiError):  # noqa: N818
-    """404: no such object, or no such resource."""
+    """404: the object does not exist, or the server does not serve its resource type."""
 
 
 class NotFound(Absent):
@@ -119,7 +128,10 @@ class NotFound(Absent):
 
 
 class NotServed(Absent):
-    """404 that does not prove that the object is missing: it came from a proxy, or the resource is not served."""
+    """404: the response came from a proxy, or the API server does not serve this resource type.
+
+    Unlike `NotFound`, this error does not prove that the object is missing.
+    """
 
 
 class Conflict(ApiError):  # noqa: N818
@@ -153,14 +165,17 @@ class Invalid(ApiError):  # noqa: N818
 
 
 class TooManyRequests(ApiError):  # noqa: N818
-    """429: retry later. For an eviction, `details.has_cause("DisruptionBudget")` means that a budget blocks it."""
+    """429: the request may be retried later.
+
+    If a PodDisruptionBudget blocks an eviction, `details.has_cause("DisruptionBudget")` is true.
+    """
 
     reasons = ("TooManyRequests",)
     codes = (429,)
 
 
 class ServerTimeout(ApiError):  # noqa: N818
-    """504, or 500 with a timeout reason. The request may still have taken effect."""
+    """504, or 500 with a timeout as its reason: the server timed out. The request may still have taken effect."""
 
     reasons = ("ServerTimeout", "Timeout")
     codes = (504,)
@@ -194,7 +209,10 @@ _BY_CODE: dict[int, type[ApiError]] = {code: kind for kind in _CLASSES for code 
 def api_error(
     status: Status, *, code: int, request: str = "", body: bytes = b"", retry_after: float | None = None
 ) -> ApiError:
-    """Return the exception for an error response, chosen by the server's reason, or else by the HTTP status."""
+    """Return the exception for an error response.
+
+    The `reason` in `status` determines the exception class. If the reason is unknown, the HTTP status `code` does.
+    """
     kind = _BY_REASON.get(status.reason) or _BY_CODE.get(code) or (InternalError if code >= 500 else ApiError)
     if kind is NotFound and (not status.reason or status.message == _NO_RESOURCE):
         kind = NotServed
@@ -213,7 +231,7 @@ def api_error(
 
 
 class TransportError(Exception):
-    """No response arrived: the connection was refused, was cut or timed out.
+    """No response arrived, because the connection was refused, broke or timed out.
 
     `sent` is False if the request was never sent, and None if the server may have acted on it.
     """

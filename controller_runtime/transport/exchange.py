@@ -1,7 +1,7 @@
 """Sends HTTP requests to the API server, handling credentials, TLS, retries, deadlines and the leadership check.
 
-aiohttp uses HTTP/1.1, which has no pings, so TCP keepalive and deadlines detect dead connections. `Client` adds the
-API's verbs.
+Dead connections are detected by TCP keepalive and timeouts, because aiohttp uses HTTP/1.1, which has no pings. The
+subclass `Client` adds methods such as `get`, `list` and `patch`.
 """
 
 # ruff: noqa: ASYNC109 - a deadline is part of every call here, kept with `asyncio.timeout` inside
@@ -56,14 +56,14 @@ It feeds `rest_client_requests_total` and the request duration histogram.
 
 
 class WriteFence(Protocol):
-    """Decides whether this process may still write (trap 33)."""
+    """Checks that this process is still the leader, and may therefore write (trap 33)."""
 
     def check(self) -> None:
         """Raise `NotLeaderError` unless writing is allowed."""
 
 
 class RequestObserver(Protocol):
-    """Is notified when each request starts and ends, for tracing."""
+    """Receives a call when each API request starts and ends. Used for tracing."""
 
     def started(self, method: str, resource: Resource | None, name: str | None, subresource: str | None) -> object:
         """Called when a request begins. The returned handle is passed to `finished`."""
@@ -82,7 +82,10 @@ class Response(msgspec.Struct, frozen=True):
 
 @dataclass(slots=True, eq=False)
 class _Pool:
-    """An HTTP session and its number of requests in progress. Once `retired`, it closes when its last request ends."""
+    """An HTTP session and the number of requests that are using it.
+
+    After `retired` is set, the session is closed as soon as its last request ends.
+    """
 
     session: aiohttp.ClientSession
     users: int = 0
@@ -94,15 +97,16 @@ class _Pool:
 
 
 class Exchange:
-    """Sends all requests and opens all watches. Use it in `async with`, in one event loop.
+    """Sends HTTP requests to the API server and opens watches. Use it with `async with`, in a single event loop.
 
-    - Every mutating attempt checks `fence` just before it is sent.
-    - `Retry-After` is honoured within the deadline: on 429 for every verb, because nothing was executed, and on 5xx
-      only for idempotent verbs (trap 34). A 429 from a disruption budget is not retried.
+    - Just before each attempt to write, `fence` checks that this process is still the leader.
+    - A response with `Retry-After` is retried if the request's timeout allows. A 429 is retried for every verb, because
+      the server executed nothing. A 5xx is retried only for idempotent verbs (trap 34). A 429 that a
+      PodDisruptionBudget caused is not retried.
     - After a 401, the credential is renewed and the request is retried once.
-    - A request that lacks permission is tried `forbidden_tries` times, because a starting API server denies all
-      requests for up to a second while it loads roles.
-    - `on_warning` receives each warning from the server.
+    - A request that is denied for lack of permission is tried `forbidden_tries` times, because a starting API server
+      denies all requests for up to a second while it loads roles.
+    - The callback `on_warning` receives each warning from the server.
     """
 
     def __init__(
@@ -167,9 +171,9 @@ class Exchange:
         """Send one request within `timeout` seconds, including retries.
 
         Raises:
-            ApiError: the server rejected the request. The error holds the response body.
+            ApiError: the server rejected the request. The error contains the response body.
             TransportError: there was no response, or the credential or TLS files are unusable.
-            Exception: whatever `fence.check()` raises. This attempt sent nothing.
+            Exception: `fence.check()` raised, because this process may not write. This attempt sent nothing.
         """
         payload = body if body is None or isinstance(body, bytes) else msgspec.json.encode(body)
         flight = _Flight(method, path, query, payload, content_type, gzip and self.config.compression)
@@ -301,7 +305,9 @@ class Exchange:
     # --- watches ----------------------------------------------------------------------------------------------------
 
     async def stream(self, path: str, *, query: Query, gather: bool = True) -> "Stream":
-        """Open a watch. `gather` batches small chunks (see `Stream`). The caller sets deadlines and closes the stream.
+        """Open a watch. The caller must apply its own read timeouts and close the stream.
+
+        If `gather` is true, small chunks of data are read in batches (see `Stream`).
 
         Raises:
             ApiError: the server rejected the request.
@@ -362,7 +368,7 @@ class Exchange:
         return headers
 
     async def _renewed(self, flight: "_Flight") -> bool:
-        """Renew the credential after a 401. Return whether a retry can help."""
+        """Renew the credential after a 401 response. Return whether retrying the request could succeed."""
         try:
             return await self._credentials.rejected(flight.authorization)
         except ConfigError as error:
@@ -385,7 +391,10 @@ class Exchange:
 
 
 def _in_words(error: BaseException) -> str:
-    """Describe a transport failure. aiohttp's own text for a failed connection includes the TLS context's repr."""
+    """Return a readable description of a connection error.
+
+    aiohttp's own message is not used for a failed connection, because it includes the repr of the TLS context.
+    """
     if isinstance(error, aiohttp.ClientHttpProxyError):  # its text has the proxy's URL, with the password
         return f"the proxy rejected the connection: {error.status} {error.message}"
     if not isinstance(error, aiohttp.ClientConnectorError):
@@ -395,10 +404,10 @@ def _in_words(error: BaseException) -> str:
 
 
 class _FencedBody(aiohttp.BytesPayload):
-    """The body of a write. It checks again that this process may write, just before its bytes are sent.
+    """A request body that checks again that this process is the leader, just before the body is sent.
 
-    Connecting takes time, especially with TLS, and the process can be suspended past its lease meanwhile. The server
-    does not execute a request whose body never arrives.
+    The check is repeated because connecting takes time, especially with TLS. If the process is suspended meanwhile, its
+    lease can expire. Withholding the body is enough, because the server does not execute a request without it.
     """
 
     def __init__(self, body: bytes, fence: WriteFence) -> None:
@@ -407,7 +416,7 @@ class _FencedBody(aiohttp.BytesPayload):
         self.refusal: Exception | None = None
 
     async def write_with_length(self, writer: AbstractStreamWriter, content_length: int | None) -> None:
-        """Check that this process may still write, then send the body."""
+        """Check that this process is still the leader, then send the body."""
         try:
             self._fence.check()
         except Exception as error:

@@ -60,8 +60,10 @@ async def load_config(
     """Load the cluster's address and credentials from the given kubeconfig, or from the default locations.
 
     Without a path, this function tries `KUBECONFIG`, the pod's service account and `~/.kube/config`, in that order.
-    With `command`, for a command-line tool, it tries the service account last, like kubectl. `attended` lets a
-    credential plugin prompt the user. By default, prompts are allowed if standard error is a terminal.
+    Command-line tools pass `command=True`, which tries the service account last, as kubectl does.
+
+    If `attended` is true, a credential plugin may prompt the user. By default, prompts are allowed if standard
+    error is a terminal.
 
     Raises:
         ConfigError: no configuration was found, or it cannot be used.
@@ -124,7 +126,10 @@ def _prefers_pod() -> bool:
 
 
 def _of_service_account(*, with_token: bool) -> Kubeconfig:
-    """Build a kubeconfig for the pod's service account. It refers to the token by path, as the kubelet rotates it."""
+    """Build a kubeconfig for the pod's service account.
+
+    The kubeconfig contains the path of the token, not its value, because the kubelet rotates the token.
+    """
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
     token, namespace = SERVICE_ACCOUNT / "token", SERVICE_ACCOUNT / "namespace"
     if not token.is_file():
@@ -225,7 +230,10 @@ def _warn_if_unprotected(config: ClientConfig) -> None:
 
 
 def _server(text: str) -> tuple[str, str | None]:
-    """Split a server address into its URL and, if the address has a user name, a basic `Authorization` header."""
+    """Return a server's URL without credentials, and an `Authorization` header or None.
+
+    If the address includes `user:password@`, the header contains these credentials for basic authentication.
+    """
     try:
         parts = urlsplit(text if "://" in text else f"http://{text}")
         usable = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
@@ -277,7 +285,10 @@ def _basic(username: str, password: str) -> str:
 
 
 def _pem(data: str, name: str) -> str:
-    """Decode a `…-data` field. An empty CA is an error, so that it cannot fall back to the system's CAs."""
+    """Decode a base64 kubeconfig field, such as `certificate-authority-data`, into PEM text.
+
+    An empty value is an error. Otherwise the client would silently trust the system's CAs instead.
+    """
     try:
         text = base64.b64decode("".join(data.split()), validate=True).decode(errors="replace")
     except ValueError:

@@ -23,7 +23,7 @@ class Extension(msgspec.Struct, frozen=True):
 
 
 class Cluster(msgspec.Struct, rename="kebab"):
-    """An entry of `clusters`."""
+    """An entry of the `clusters` list in a kubeconfig."""
 
     server: str = ""
     tls_server_name: str = ""
@@ -43,7 +43,7 @@ class Variable(msgspec.Struct, frozen=True):
 
 
 class Exec(msgspec.Struct, rename="camel"):
-    """A user's `exec`: how to run the credential plugin."""
+    """The `exec` section of a kubeconfig user, which says how to run the credential plugin."""
 
     command: str = ""
     args: tuple[str, ...] = ()
@@ -55,14 +55,14 @@ class Exec(msgspec.Struct, rename="camel"):
 
 
 class AuthProvider(msgspec.Struct):
-    """A user's `auth-provider`, the predecessor of credential plugins."""
+    """The `auth-provider` section of a kubeconfig user. It is the older alternative to credential plugins."""
 
     name: str = ""
     config: dict[str, str] = {}
 
 
 class User(msgspec.Struct, rename="kebab"):
-    """An entry of `users`."""
+    """An entry of the `users` list in a kubeconfig."""
 
     client_certificate: str = ""
     client_certificate_data: str = ""
@@ -81,7 +81,7 @@ class User(msgspec.Struct, rename="kebab"):
 
 
 class Context(msgspec.Struct, frozen=True):
-    """An entry of `contexts`."""
+    """An entry of the `contexts` list in a kubeconfig."""
 
     cluster: str = ""
     user: str = ""
@@ -115,7 +115,9 @@ class _File(msgspec.Struct, rename="kebab"):
 
 
 def merge_files(paths: Iterable[Path]) -> Kubeconfig:
-    """Read and merge kubeconfig files. If several set the current context or define the same name, the first wins.
+    """Read and merge kubeconfig files.
+
+    If several files set the current context, or define an entry with the same name, the first file wins.
 
     Raises:
         ConfigError: a file cannot be read or is not a kubeconfig.
@@ -155,14 +157,17 @@ def _read(path: Path) -> _File:
 
 
 def _problem(error: Exception) -> str:
-    """Describe a parse error without the line's text, which may hold a secret."""
+    """Describe a parse error. Do not quote the line, because it may contain a secret."""
     if isinstance(error, yaml.MarkedYAMLError) and error.problem_mark is not None:
         return f"line {error.problem_mark.line + 1}: {error.problem}"
     return str(error) if isinstance(error, msgspec.ValidationError) else "it is not YAML"
 
 
 def _as_text(value: Any) -> Any:
-    """Drop null fields, and turn numbers and dates into text. Extensions keep their types."""
+    """Drop null fields from parsed YAML, and convert numbers and dates to strings.
+
+    Values under an `extension` key are left unchanged.
+    """
     if isinstance(value, dict):
         return {key: each if key == "extension" else _as_text(each) for key, each in value.items() if each is not None}
     if isinstance(value, list):

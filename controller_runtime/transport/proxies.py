@@ -1,4 +1,4 @@
-"""Choose a proxy by the rules that Go programs, and so kubectl, apply to `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`."""
+"""Chooses a proxy from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, by the same rules as kubectl (Go's rules)."""
 
 import ipaddress
 import os
@@ -17,10 +17,12 @@ _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def proxy_of_environment(server: str) -> str | None:
-    """Return the proxy for a server; None if the server is on this machine or `NO_PROXY` matches it.
+    """Return the proxy URL that the environment variables set for `server`.
+
+    Return None if no proxy is set, if the server is on this machine, or if `NO_PROXY` matches the server.
 
     Raises:
-        ConfigError: the variable does not hold the address of a proxy.
+        ConfigError: `HTTPS_PROXY` or `HTTP_PROXY` is not a valid proxy address.
     """
     parts = urlsplit(server)
     name, host = f"{parts.scheme.upper()}_PROXY", parts.hostname
@@ -53,12 +55,15 @@ def checked_proxy(url: str, source: str) -> str:
 
 
 def is_socks(proxy: str | None) -> bool:
-    """Whether the proxy needs `socks_connector`. aiohttp itself handles HTTP proxies."""
+    """Whether `proxy` is a SOCKS proxy. Such a proxy needs `socks_connector`, as aiohttp supports only HTTP proxies."""
     return proxy is not None and proxy.lower().startswith("socks")
 
 
 def socks_connector(proxy: str, **options: Any) -> aiohttp.TCPConnector:
-    """Return a connector that connects through a SOCKS 5 proxy. The proxy resolves names, as it does for kubectl."""
+    """Return an aiohttp connector that connects through a SOCKS 5 proxy.
+
+    As with kubectl, host names are resolved by the proxy.
+    """
     parts = urlsplit(proxy)
     return aiohttp_socks.ProxyConnector(
         host=parts.hostname or "",
@@ -75,7 +80,10 @@ def _variable(name: str) -> str:
 
 
 def _matches(rule: str, host: str, address: _Address | None, port: int | None) -> bool:
-    """Match one entry of `NO_PROXY`: `*`, a network, or an address or domain with an optional port."""
+    """Whether the server matches one entry of `NO_PROXY`.
+
+    An entry is `*`, a network in CIDR notation, or an IP address or domain with an optional port.
+    """
     if rule == "*":
         return True
     if "/" in rule:

@@ -6,7 +6,10 @@ from urllib.parse import quote
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """One API resource: `Resource("batch", "v1", "jobs", "Job", namespaced=True)`; the core group is `""`."""
+    """Identifies an API resource, for example `Resource("batch", "v1", "jobs", "Job", namespaced=True)`.
+
+    The group is `""` for the core API group.
+    """
 
     group: str
     version: str
@@ -16,7 +19,7 @@ class Resource:
 
     @property
     def api_version(self) -> str:
-        """`v1` for the core group, else `group/version`."""
+        """The resource's `apiVersion`: `group/version`, or just the version for the core group."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def path(self, name: str | None = None, *, namespace: str | None = None, subresource: str | None = None) -> str:

@@ -1,4 +1,7 @@
-"""Decides whether to retry a rejected request: only if the server asks for a retry and it is safe (trap 34)."""
+"""Decides whether to retry a rejected request.
+
+A request is retried only if the server asks for a retry and repeating the request is safe (trap 34).
+"""
 
 import re
 from email.utils import parsedate_to_datetime
@@ -31,7 +34,7 @@ def wait_before_retry(method: str, error: ApiError, *, apply: bool = False) -> f
 
 
 def is_missing_right(error: ApiError) -> bool:
-    """Whether the authorizer denied the request, as opposed to a quota or an admission check."""
+    """Whether the request was denied for lack of permission (RBAC), rather than by a quota or an admission check."""
     return isinstance(error, Forbidden) and re.search(r'forbidden: User ".*" cannot ', error.message) is not None
 
 

@@ -10,7 +10,7 @@ _PERSISTENT: Final = "299"
 
 
 def warnings_of(headers: Iterable[str]) -> Iterator[str]:
-    """Yield the text of each warning. A proxy may have joined several into one header."""
+    """Yield the text of each warning in these `Warning` headers. One header can contain several warnings."""
     for header in headers:
         for code, text in _WARNING.findall(header):
             if code == _PERSISTENT and text:

@@ -1,4 +1,4 @@
-"""aiohttp sessions configured for an API server, and the body of an open watch."""
+"""Creates aiohttp sessions for an API server, and reads the streamed responses of watches."""
 
 import asyncio
 import contextlib
@@ -14,9 +14,9 @@ from controller_runtime.transport.proxies import is_socks, socks_connector
 
 CONNECT_TIMEOUT = 5.0
 KEEPALIVE_SECONDS = 60.0
-"""Idle connections are closed before the API server's 90 s timeout.
+"""How long an idle connection is kept. This is shorter than the API server's idle timeout of 90 s.
 
-A request sent on a closing connection has an unknown outcome.
+If a request were sent just as the server closes the connection, its outcome would be unknown.
 """
 
 SILENT_SECONDS: Final = 20.0
@@ -24,7 +24,7 @@ SILENT_SECONDS: Final = 20.0
 GATHER_SECONDS: Final = 0.05
 """How long a watch collects small chunks before reading them.
 
-This adds little delay, because a burst of changes is merged into one reconcile for the same length of time.
+This adds little delay, because the controller waits just as long to merge a burst of changes into one reconcile.
 """
 _LARGE_CHUNK: Final = 64 * 1024
 _CAN_GATHER: Final = sys.platform == "linux"  # other systems do not wake the reader when SO_RCVLOWAT is lowered
@@ -55,10 +55,10 @@ class Pace:
 def open_session(
     *, user_agent: str, limit: int, read_bufsize: int, more: Iterable[tuple[str, str]] = (), proxy: str | None = None
 ) -> aiohttp.ClientSession:
-    """Return a session with at most `limit` connections (0: unlimited).
+    """Return an aiohttp session with at most `limit` connections (0 means unlimited).
 
-    It uses no cookies, and no proxies or passwords from the environment. `more` are headers for every request. Only a
-    SOCKS `proxy` is set here; an HTTP proxy is passed with each request.
+    The session uses no cookies, and ignores proxies and passwords in the environment. `more` lists additional headers
+    for every request. `proxy` is used only if it is a SOCKS proxy. Pass an HTTP proxy with each request instead.
     """
     if proxy is not None and is_socks(proxy):
         connector = socks_connector(proxy, limit=limit, keepalive_timeout=KEEPALIVE_SECONDS)
@@ -76,11 +76,11 @@ def open_session(
 
 
 class Stream:
-    """The body of an open watch.
+    """Reads the response body of an open watch, chunk by chunk.
 
-    While chunks are small, at most one is read every `gather` seconds, and the kernel buffers the data in between
-    without waking the process. This cuts the cost of watching a thousand nodes' heartbeats to a third. An event that
-    follows a pause is not delayed.
+    While the chunks are small, the stream reads at most once every `gather` seconds. In between, the kernel buffers the
+    data without waking the process. This cuts the cost of watching a thousand nodes' heartbeats to a third. The first
+    event after a quiet period is not delayed.
     """
 
     def __init__(self, answer: aiohttp.ClientResponse, *, gather: float = GATHER_SECONDS) -> None:
@@ -141,9 +141,10 @@ class Stream:
 
 
 def _socket(address: Any) -> socket.socket:
-    """Create a socket that detects a dead peer (trap 14).
+    """Create a socket that detects a dead peer by TCP keepalive (trap 14).
 
-    It probes after 30 s of silence and gives up 45 s later, or after 30 s with unacknowledged data.
+    The socket sends probes after 30 s of silence, and fails if they go unanswered for 45 s. It also fails if sent data
+    is not acknowledged within 30 s.
     """
     family, kind, protocol, _, _ = address
     made = socket.socket(family, kind, protocol)

@@ -1,4 +1,7 @@
-"""List and watch: a pure state machine (`machine`), and the `Reflector` that drives it against a server."""
+"""Lists and watches Kubernetes resources.
+
+The module `machine` describes the protocol as a pure state machine. `Reflector` runs it against an API server.
+"""
 
 from controller_runtime.watch import machine
 from controller_runtime.watch.lines import LineSplitter

@@ -1,4 +1,4 @@
-"""Backoff for failed watches. It prevents hot loops, and a thundering herd after an outage."""
+"""Backoff for failed watches. It prevents tight retry loops, and all clients reconnecting together after an outage."""
 
 import random
 from collections import Counter
@@ -21,13 +21,14 @@ LONGEST_WISH_SECONDS = 60.0
 
 
 class WatchBackoff:
-    """The delay before a failed list or watch is retried.
+    """Computes the delay before a failed list or watch is retried.
 
-    It doubles from 0.8 s to 30 s, with up to 100% jitter. For a resource that is missing or forbidden it doubles from 1
-    s to 10 s. It resets after two minutes without a failure, not at the first event.
+    The delay starts at 0.8 s and doubles with each failure up to 30 s, with up to 100% jitter. For a missing or
+    forbidden resource, it starts at 1 s and doubles up to 10 s. The delay is reset only after two minutes without a
+    failure, not as soon as an event arrives.
 
-    Each kind of failure is counted separately, as are responses with `Retry-After`. After a long outage, the first
-    errors (storage is initializing, the version is too old) therefore cause only a short delay.
+    Each kind of failure has its own count, and so do responses with `Retry-After`. When a server returns after a long
+    outage, its first errors (storage is initializing, the version is too old) therefore cause only a short delay.
     """
 
     def __init__(self, *, clock: Clock, rng: random.Random) -> None:
@@ -45,9 +46,9 @@ class WatchBackoff:
         return RESUME_SECONDS * (1.0 + self._rng.random())
 
     def delay(self, fault: Fault, *, at_least: float | None = None) -> float:
-        """Count a failure and return the delay in seconds.
+        """Count a failure and return the seconds to wait before the retry.
 
-        `at_least` is the server's `Retry-After`, capped at a minute.
+        `at_least` is the server's `Retry-After`. The delay is at least that long, but never longer than a minute.
         """
         now = self._clock.monotonic()
         if now - self._last_end > HEALTHY_SECONDS:

@@ -7,7 +7,7 @@ _AHEAD = "ResourceVersionTooLarge"
 
 
 def fault_of_error(error: ApiError | TransportError, *, streaming_list: bool = False) -> Fault:
-    """Classify an exception from the client."""
+    """Return the kind of failure (`Fault`) for an exception that a list or watch request raised."""
     if isinstance(error, TransportError):
         # The server is unreachable, so a relist would fail too.
         return Fault.BUSY
@@ -19,7 +19,7 @@ def fault_of_error(error: ApiError | TransportError, *, streaming_list: bool = F
 
 
 def fault_of_event(status: Status) -> Fault:
-    """Classify an ERROR event."""
+    """Return the kind of failure (`Fault`) for an ERROR event in a watch."""
     ahead = status.details is not None and status.details.has_cause(_AHEAD)
     fault = _fault(status.code, status.reason, ahead=ahead or "Too large resource version" in status.message)
     # On an open stream, a 403 or 404 does not mean that the whole resource is missing or forbidden.

@@ -1,7 +1,7 @@
 """Splits a stream of chunks into lines of any length (trap 16).
 
-A watch sends one JSON document per line, and an object can exceed the line limit of a standard reader. The chunks of a
-line are joined only once.
+A watch sends one JSON document per line, and an object can exceed the line limit of a standard reader. For speed, the
+chunks of a line are joined only when the line is complete.
 """
 
 
@@ -27,5 +27,5 @@ class LineSplitter:
 
     @property
     def pending(self) -> int:
-        """The number of buffered bytes of the incomplete line."""
+        """The number of buffered bytes that do not form a complete line yet."""
         return sum(map(len, self._parts))

@@ -16,7 +16,10 @@ import msgspec
 
 
 class Fault(StrEnum):
-    """Why a request or a stream failed, grouped by the way to recover. The values are metric labels."""
+    """The kinds of list and watch failure. Each kind has its own way to recover.
+
+    The values are used as metric labels.
+    """
 
     EXPIRED = "expired"
     """A 410 response or ERROR event: the resourceVersion is too old. Recover by listing again (traps 2, 3)."""
@@ -46,9 +49,11 @@ PAGES_AFTER_FAULTS = 3
 
 
 class Empty(msgspec.Struct, frozen=True):
-    """No request is in progress. The next list must not be older than `version`; "" requests the latest.
+    """The state before a list is requested.
 
-    Next: `Streaming` or `Listing`.
+    The list must be at least as new as the resourceVersion `version`. An empty `version` requests the latest data.
+
+    The next state is `Streaming` or `Listing`.
     """
 
     version: str = ""
@@ -61,12 +66,13 @@ class Empty(msgspec.Struct, frozen=True):
 
 
 class Streaming(msgspec.Struct, frozen=True):
-    """A streaming list is in progress. Objects arrive in any order, followed by an end-of-list bookmark.
+    """The state during a streaming list, in which the server sends all objects as watch events.
 
-    The objects enter the cache only when that bookmark arrives (traps 9, 10).
+    The objects arrive in any order, followed by a bookmark that marks the end of the list. They enter the cache only
+    when that bookmark arrives (traps 9, 10).
 
-    Next: `Watching` from the bookmark's version, on the same stream; `Empty` if the stream breaks; `Listing` if the
-    request is rejected or stalls.
+    After the bookmark, the next state is `Watching`, on the same stream. It is `Empty` if the stream breaks, and
+    `Listing` if the request is rejected or stalls.
     """
 
     asked: str
@@ -74,9 +80,9 @@ class Streaming(msgspec.Struct, frozen=True):
 
 
 class Listing(msgspec.Struct, frozen=True):
-    """A paged list is in progress. Its objects enter the cache only after the last page (trap 8).
+    """The state during a paged list. The objects enter the cache only after the last page (trap 8).
 
-    Next: `Watching` after the last page; `Empty` if a page fails.
+    The next state is `Watching` after the last page, or `Empty` if a page fails.
     """
 
     asked: str
@@ -85,10 +91,10 @@ class Listing(msgspec.Struct, frozen=True):
 
 
 class Watching(msgspec.Struct, frozen=True):
-    """The cache is complete, and changes are watched from `version`.
+    """The state after a complete list: the watch delivers the changes since the resourceVersion `version`.
 
-    Next: `Watching` after each event, bookmark, broken stream or timeout; `Empty` if the version is too old or failures
-    repeat.
+    The state stays `Watching` after an event, a bookmark, a broken stream or a timeout. It becomes `Empty` if `version`
+    is too old or the watch fails repeatedly.
     """
 
     version: str
@@ -109,7 +115,7 @@ class Start(msgspec.Struct, frozen=True):
 
 
 class Item(msgspec.Struct, frozen=True):
-    """An object event (ADDED, MODIFIED, DELETED) at this version."""
+    """An ADDED, MODIFIED or DELETED event arrived. `version` is the resourceVersion of its object."""
 
     version: str
 
@@ -122,7 +128,7 @@ class Bookmark(msgspec.Struct, frozen=True):
 
 
 class Page(msgspec.Struct, frozen=True):
-    """A page of a list; `continue_` is empty on the last one."""
+    """A page of a list arrived. `continue_` is the token for the next page, and is empty on the last page."""
 
     version: str
     continue_: str = ""
@@ -133,7 +139,7 @@ class Ended(msgspec.Struct, frozen=True):
 
 
 class Failed(msgspec.Struct, frozen=True):
-    """A request, or the stream, failed."""
+    """A list request or a watch failed. `fault` is the kind of failure."""
 
     fault: Fault
 
@@ -145,11 +151,11 @@ Input: TypeAlias = Start | Item | Bookmark | Page | Ended | Failed
 
 
 class Begin(msgspec.Struct, frozen=True):
-    """Start collecting a new list, separate from the cache."""
+    """Start collecting the objects of a new list. The cache stays unchanged until `Commit`."""
 
 
 class Stage(msgspec.Struct, frozen=True):
-    """Add the objects of the last event or page to the list that is being collected."""
+    """Add the objects that have just arrived, in a watch event or a page, to the list that is being collected."""
 
 
 class Discard(msgspec.Struct, frozen=True):
@@ -157,13 +163,13 @@ class Discard(msgspec.Struct, frozen=True):
 
 
 class Commit(msgspec.Struct, frozen=True):
-    """Atomically replace the cache with the new list, at `version`."""
+    """Atomically replace the cache's content with the collected list. `version` is the list's resourceVersion."""
 
     version: str
 
 
 class Apply(msgspec.Struct, frozen=True):
-    """Put the event's object into the cache."""
+    """Apply the watch event that has just arrived to the cache."""
 
 
 class Pause(msgspec.Struct, frozen=True):
@@ -173,7 +179,11 @@ class Pause(msgspec.Struct, frozen=True):
 
 
 class FetchPage(msgspec.Struct, frozen=True):
-    """Request one page of a list. The first page must not be older than `version`; later pages use `continue_`."""
+    """Request one page of a list.
+
+    The first page must be at least as new as the resourceVersion `version`. Later pages are requested with
+    the token `continue_`.
+    """
 
     version: str
     continue_: str = ""
@@ -181,7 +191,10 @@ class FetchPage(msgspec.Struct, frozen=True):
 
 
 class OpenStream(msgspec.Struct, frozen=True):
-    """Open a watch at `version`. With `initial`, the server first sends all objects and an end-of-list bookmark."""
+    """Open a watch from the resourceVersion `version`.
+
+    If `initial` is true, the server first sends all existing objects, and then a bookmark that marks the end of them.
+    """
 
     version: str
     initial: bool = False
@@ -196,7 +209,10 @@ _NONE: Effects = ()
 
 
 def step(state: State, happened: Input) -> tuple[State, Effects]:
-    """Return the next state and the effects to perform, in order. An input that does not apply changes nothing."""
+    """Return the next state, and the effects that the caller must perform in order.
+
+    An input that is irrelevant in the current state is ignored.
+    """
     match state:
         case Watching():
             return _watching(state, happened)
@@ -209,7 +225,7 @@ def step(state: State, happened: Input) -> tuple[State, Effects]:
 
 
 def _list(wish: Empty, before: Effects) -> tuple[State, Effects]:
-    """Request a list, after the effects in `before`."""
+    """Return the state and the effects that start a new list. The effects in `before` come first."""
     if wish.streaming and wish.faults < PAGES_AFTER_FAULTS:
         return Streaming(wish.version, wish.faults), (*before, Begin(), OpenStream(wish.version, initial=True))
     state = Listing(wish.version, streaming=wish.streaming, paged=wish.paged)
@@ -284,8 +300,9 @@ def _watching(state: Watching, happened: Input) -> tuple[State, Effects]:
 
 
 def _version_after(fault: Fault, asked: str) -> str:
-    """Return the resourceVersion to request in the next list, after a list at `asked` failed.
+    """Return the resourceVersion to request after a list failed. `asked` is the version that the failed list requested.
 
-    The result is empty, which means the latest, if `asked` was too old or too new, or the resource was unavailable.
+    The result is normally `asked` again. It is empty, which requests the latest data, if `asked` was too old or too
+    new, or if the resource was missing or forbidden.
     """
     return "" if fault in (Fault.EXPIRED, Fault.AHEAD, Fault.ABSENT) else asked

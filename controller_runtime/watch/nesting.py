@@ -1,7 +1,8 @@
 """Splits deeply nested JSON without recursion (LIF-4b).
 
 The API server accepts objects nested ten thousand levels deep, but the decoders raise `RecursionError` much earlier.
-This slow path extracts the raw members of a document, so that one such object can be isolated from the others.
+This module is a slower fallback. It splits a document into its undecoded members, so that one deeply nested object does
+not make a whole list unreadable.
 """
 
 import re

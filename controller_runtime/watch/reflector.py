@@ -1,7 +1,8 @@
-"""Runs the state machine of `machine.py` against an API server and passes the objects to a sink.
+"""The reflector, which lists and watches a resource by running the state machine in `machine.py`.
 
-An informer owns one reflector, and its sink decodes and caches the objects. The reflector retries every failure with
-`WatchBackoff`, sets a deadline on every network wait, and yields to other tasks during long bursts.
+Each informer has one reflector. The reflector passes the objects to a `Sink`, which decodes and caches them. The
+reflector retries every failure with `WatchBackoff`, sets a deadline on every network wait, and yields to other tasks
+during long bursts of events.
 """
 
 import asyncio
@@ -50,7 +51,7 @@ LONGEST_WATCH = 600
 DEADLINE_MARGIN = 10.0
 """A silent watch is abandoned this many seconds after the server's own timeout (trap 14)."""
 SILENCE = 120.0
-"""A watch that is silent for this many seconds is dead, if the server sends bookmarks.
+"""A watch that receives nothing for this many seconds counts as dead, provided that the server sends bookmarks.
 
 Bookmarks arrive about once a minute (LIF-2a).
 """
@@ -83,7 +84,7 @@ class WatchClient(Protocol):
         """Read a page of a collection."""
 
     async def stream(self, path: str, *, query: dict[str, str], gather: bool = True) -> Stream:
-        """Open a watch. `gather` batches events that arrive in quick succession."""
+        """Open a watch. If `gather` is true, events that arrive in quick succession are read together."""
 
 
 class HasMetadata(Protocol):
@@ -99,26 +100,29 @@ class HasVersion(Protocol):
 
     @property
     def resource_version(self) -> str:
-        """The object's version."""
+        """The object's resourceVersion."""
 
 
 Decoded = TypeVar("Decoded", bound=HasMetadata)
 
 
 class Sink(Protocol[Decoded]):
-    """Receives the objects of a list-and-watch. All methods are synchronous."""
+    """Receives the objects that a `Reflector` lists and watches, and updates a cache. All methods are synchronous."""
 
     def decode(self, raw: bytes | msgspec.Raw) -> Decoded | None:
-        """Decode one object of a list or event. If it is unreadable, count it, log it and return None (trap 50)."""
+        """Decode one object from a list or a watch event.
+
+        If the object is unreadable, log and count the failure, and return None (trap 50).
+        """
 
     def begin(self) -> None:
-        """Start collecting a new list, separate from the cache."""
+        """Start collecting the objects of a new list. The cache stays unchanged until `commit`."""
 
     def stage(self, kind: str, item: Decoded) -> None:
-        """Add one object to the new list. `kind` is ADDED, MODIFIED or DELETED."""
+        """Apply one change to the list that is being collected. `kind` is ADDED, MODIFIED or DELETED."""
 
     def discard(self) -> None:
-        """Discard the new list."""
+        """Discard the incomplete list that is being collected."""
 
     def commit(self, resource_version: str) -> None:
         """Replace the cache with the completed list."""
@@ -153,7 +157,7 @@ _PAGE = msgspec.json.Decoder(_Page)
 
 
 def _event(line: bytes) -> _Event:
-    """Decode the event in a line. If it is nested too deeply, split it without recursion (LIF-4b)."""
+    """Decode one line of a watch as an event. Use a slower parser if the JSON is nested too deeply (LIF-4b)."""
     try:
         return _EVENT.decode(line)
     except RecursionError:
@@ -164,7 +168,7 @@ def _event(line: bytes) -> _Event:
 
 
 def _page(body: bytes) -> _Page:
-    """Decode a page of a list. If it is nested too deeply, split it without recursion (LIF-4b)."""
+    """Decode a page of a list. Use a slower parser if the JSON is nested too deeply (LIF-4b)."""
     try:
         return _PAGE.decode(body)
     except RecursionError:
@@ -230,7 +234,7 @@ class Reflector(Generic[Decoded]):
         """List and watch until cancelled.
 
         Raises:
-            Exception: only for a bug here or in the sink. The informer then starts a new reflector.
+            Exception: only if this class or the `Sink` has a bug. The informer then starts a new reflector.
         """
         state: State = Empty(streaming=self._streaming)
         happened: Input = Start()
@@ -289,7 +293,7 @@ class Reflector(Generic[Decoded]):
         return Page(answer.metadata.resource_version, answer.metadata.continue_)
 
     async def _open(self, wish: OpenStream) -> Input | None:
-        """Open a watch. Return None on success, or the failure."""
+        """Open a watch. Return None on success, otherwise a `Failed` that describes the problem."""
         self._close()
         self._opened_version, self._has_advanced = wish.version, False
         self.counts["watch"] += 1
@@ -324,7 +328,7 @@ class Reflector(Generic[Decoded]):
     # --- events -----------------------------------------------------------------------------------------------
 
     async def _next(self) -> Input:
-        """Return the next input from the stream."""
+        """Wait for the watch's next event, end or failure, and return it as an input for the state machine."""
         while True:
             while self._lines:
                 if self._clock.monotonic() >= self._turn_ends:
@@ -390,9 +394,10 @@ class Reflector(Generic[Decoded]):
         return Item(item.metadata.resource_version)
 
     def _apply(self) -> None:
-        """Put the last event's object into the cache.
+        """Apply the watch event that has just arrived to the cache.
 
-        An event at the resourceVersion from which the watch was opened is a repeat, and does not count as progress.
+        If the event has the resourceVersion from which the watch was opened, the server has sent it before. Such an
+        event does not shorten the retry delay if the watch breaks.
         """
         assert self._current is not None
         kind, item = self._current
@@ -400,7 +405,7 @@ class Reflector(Generic[Decoded]):
         self._sink.apply(kind, item)
 
     async def _stage(self) -> None:
-        """Add the last event's object, or the last page's objects, to the new list."""
+        """Add the objects that have just arrived, in a watch event or a page, to the list that is being collected."""
         items, self._items = self._items, None
         if items is None:
             assert self._current is not None

@@ -1,7 +1,8 @@
 """Admission webhooks, served over TLS with a certificate that is renewed automatically.
 
-`review` has the request and response types, and `handlers` the registry and the HTTP routes. This package does not
-import the submodules that need the web server or `cryptography`; import them directly.
+The module `review` defines the request and response types. The module `handlers` registers handlers and
+provides the HTTP routes. This package does not import the submodules that need the web server or
+`cryptography`, so import those directly.
 """
 
 from controller_runtime.webhook.review import (

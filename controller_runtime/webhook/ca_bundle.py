@@ -1,8 +1,10 @@
-"""Keeps the CA bundle in this operator's webhook configurations (ADM-25).
+"""Keeps the CA bundle in this operator's webhook configurations up to date (ADM-25).
 
-It changes only the `caBundle` of webhooks that call our service, in configurations with our label. A configuration
-annotated for an injector (cert-manager or OpenShift) is skipped, because two writers would overwrite each other. Every
-replica does this, with a resourceVersion precondition.
+Only configurations with the operator's label are changed, and in them only the `caBundle` of webhooks that call the
+operator's Service. A configuration is skipped if an annotation asks cert-manager or OpenShift to inject the CA, because
+two writers would overwrite each other.
+
+Every replica performs these updates. A resourceVersion precondition keeps a replica from overwriting a newer change.
 """
 
 from __future__ import annotations
@@ -107,7 +109,7 @@ class CaBundle:
             self._changed.set()
 
     async def _write_all(self) -> bool:
-        """Bring every configuration up to date; False if one could not be written."""
+        """Bring every webhook configuration up to date. Return False if any write failed."""
         bundle, complete = self._bundle, True
         if bundle is None:
             return True

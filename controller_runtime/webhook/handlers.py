@@ -1,8 +1,10 @@
-"""The HTTP side of webhooks: handlers by path, and a defined response to every request (ADM-26, traps 41 to 43).
+"""Routes admission requests to webhook handlers by URL path (ADM-26, traps 41 to 43).
 
-A valid AdmissionReview always gets an AdmissionReview in response. If the handler fails or times out, the request is
-denied with the reason. Any other body gets a 4xx with one sentence, which the API server shows to the user. Add
-`routes()` to an HTTP server.
+A valid AdmissionReview always gets an AdmissionReview in response. If the handler fails or times out, the response
+denies the request and gives the reason. A body that is not a valid AdmissionReview gets a 4xx response with a
+one-sentence explanation, which the API server shows to the user.
+
+To serve the webhooks, add `Webhooks.routes()` to an HTTP server.
 """
 
 from __future__ import annotations
@@ -110,7 +112,11 @@ class Webhooks:
         return web.Response(body=encode_answer(review, answer), content_type="application/json")
 
     async def _body(self, request: web.Request) -> bytes:
-        """Read the whole body within the size limits. Raises a 4xx or 503 error otherwise."""
+        """Read and return the whole request body.
+
+        Raises an HTTP 4xx error if the body is too large or has the wrong content type. Raises a 503 if concurrent
+        requests are already buffering too much data.
+        """
         if request.content_type != "application/json":
             raise web.HTTPUnsupportedMediaType(
                 text=f"the content type is {request.content_type}; send application/json"
@@ -161,7 +167,10 @@ _UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m":
 
 
 def _timeout(text: str | None) -> float:
-    """Parse the API server's `?timeout=`, a Go duration, into seconds: at most 30, and 10 by default."""
+    """Convert the API server's `?timeout=` parameter, a duration such as `10s`, to seconds.
+
+    The result is at most 30. It is 10 if the parameter is missing.
+    """
     if not text:
         return DEFAULT_TIMEOUT
     if re.fullmatch(rf"({_TERM.pattern})+", text) is None:

@@ -18,7 +18,7 @@ _MOST_WARNING_CHARACTERS: Final = 4096
 
 
 class Operation(StrEnum):
-    """What the user does to the object."""
+    """The operation that an admission request asks to perform on the object."""
 
     CREATE = "CREATE"
     UPDATE = "UPDATE"
@@ -27,7 +27,7 @@ class Operation(StrEnum):
 
 
 class ReviewError(ValueError):
-    """The body is not a valid review. The message gives the reason."""
+    """The request body is not a valid AdmissionReview. The message gives the reason."""
 
 
 class GroupVersionKind(msgspec.Struct, frozen=True):
@@ -55,10 +55,11 @@ _UNREADABLE: Final = (msgspec.MsgspecError, ValueError, RecursionError)
 
 
 class AdmissionRequest(msgspec.Struct, frozen=True, rename="camel", dict=True):
-    """An admission request. `object` is null on DELETE, and `oldObject` on CREATE.
+    """An admission request. `object` is null on DELETE, and `oldObject` is null on CREATE.
 
-    Objects can be large, so they are decoded lazily. `new_fields` and `old_fields` decode nothing, and `decode_field`
-    decodes one field. `new()` and `old()` decode everything and cache it, so do not modify their results.
+    Objects can be large, so they are decoded only on demand. `new_fields` and `old_fields` return the top-level fields
+    as raw JSON, and `decode_field` decodes one such field. `new()` and `old()` decode the whole object. Their results
+    are cached, so do not modify them.
     """
 
     uid: str
@@ -74,20 +75,32 @@ class AdmissionRequest(msgspec.Struct, frozen=True, rename="camel", dict=True):
 
     @property
     def new_fields(self) -> Fields | None:
-        """The fields of the proposed object; None on DELETE. Raises ReviewError if it is not an object."""
+        """The top-level fields of the proposed object, as raw JSON. None on DELETE.
+
+        Raises ReviewError if the request's `object` is not a JSON object.
+        """
         return _fields(self.object, "object")
 
     @property
     def old_fields(self) -> Fields | None:
-        """The fields of the stored object; None on CREATE. Raises ReviewError if it is not an object."""
+        """The top-level fields of the stored object, as raw JSON. None on CREATE.
+
+        Raises ReviewError if the request's `oldObject` is not a JSON object.
+        """
         return _fields(self.old_object, "oldObject")
 
     def new(self) -> dict[str, Any] | None:
-        """Return the decoded proposed object, or None on DELETE. Raises ReviewError if a field is unreadable."""
+        """Decode and return the object as it would be after the request, or None on DELETE.
+
+        Raises ReviewError if a field is unreadable.
+        """
         return self._new
 
     def old(self) -> dict[str, Any] | None:
-        """Return the decoded stored object, or None on CREATE. Raises ReviewError if a field is unreadable."""
+        """Decode and return the object as it was before the request, or None on CREATE.
+
+        Raises ReviewError if a field is unreadable.
+        """
         return self._old
 
     @cached_property
@@ -105,7 +118,7 @@ def decode_fields(fields: Fields) -> dict[str, Any]:
 
 
 def decode_field(fields: Fields, name: str) -> Any:
-    """The plain JSON value of one field; None if it is absent. Raises ReviewError if it cannot be read."""
+    """Decode and return the field `name`, or return None if it is absent. Raises ReviewError if it is unreadable."""
     if name not in fields:
         return None
     try:
@@ -197,7 +210,7 @@ _review = msgspec.json.Decoder(_Review)
 
 
 def decode_review(body: bytes) -> AdmissionRequest:
-    """Decode the request of a review.
+    """Decode an AdmissionReview and return its request.
 
     Raises:
         ReviewError: the body is not JSON, is not an AdmissionReview v1, or has no request.
@@ -214,7 +227,10 @@ def decode_review(body: bytes) -> AdmissionRequest:
 
 
 def _named(request: AdmissionRequest) -> AdmissionRequest:
-    """Fill in a missing request name from its object. The API server omits the name when a collection is deleted."""
+    """Return the request with its `name` copied from the object's metadata.
+
+    This is needed because the API server omits `name` when a whole collection is deleted.
+    """
     found = request.old_object if request.object is None else request.object
     if not isinstance(found, dict) or "metadata" not in found:
         return request
