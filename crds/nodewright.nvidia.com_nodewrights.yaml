@@ -137,7 +137,7 @@ spec:
                 - Rolling
                 default: Batches
               prePullImages:
-                description: Pull package and agent images to a node before its batch starts, and so before the cordon.
+                description: Pull the package and agent images to each node before its batch starts and it is cordoned.
                 type: boolean
                 default: false
               workloads:
@@ -171,8 +171,8 @@ spec:
                 minimum: 1
                 default: 200
               sequencing:
-                description: 'When NodeWrights that run after this one may start on a node: once this one is complete on that
-                  node (node), or on all nodes (all).'
+                description: When the next NodeWright in priority order may start on a node. With node, it waits until this
+                  NodeWright is complete on that node. With all, it waits until this NodeWright is complete on every node.
                 type: string
                 enum:
                 - node
@@ -189,7 +189,7 @@ spec:
                       type: object
                       properties:
                         name:
-                          description: Name of the check in messages.
+                          description: Name that identifies the check in messages.
                           type: string
                         condition:
                           description: Passes if the Node has this condition with this status.
@@ -288,7 +288,7 @@ spec:
                     minimum: 0
                     default: 0
                   approveAfter:
-                    description: Numbers of the batches after which the rollout waits for approval.
+                    description: Batch numbers. After each of these batches, the rollout waits for approval.
                     type: array
                     items:
                       type: integer
@@ -749,7 +749,7 @@ spec:
                           type: boolean
                           default: false
                         apply:
-                          description: Uninstall the package from every node. Requires enabled.
+                          description: 'Uninstall the package from every node. Requires enabled: true.'
                           type: boolean
                           default: false
                   required:
@@ -837,7 +837,7 @@ spec:
                 description: A counter that increases whenever the batch state is reset.
                 type: integer
               configUpdates:
-                description: For each package, the changed configMap keys whose rollout is pending.
+                description: For each package, the configMap keys that changed and are not rolled out yet.
                 type: object
                 additionalProperties:
                   type: array
@@ -874,7 +874,7 @@ spec:
                           description: Number of the current batch, starting at 1.
                           type: integer
                         evaluated:
-                          description: Whether the current batch has been evaluated.
+                          description: Whether the current batch has been counted as succeeded or failed.
                           type: boolean
                         consecutiveFailures:
                           description: Number of consecutive failed batches.

@@ -80,8 +80,8 @@ spec:
                               is no limit.
                           safetyLimit:
                             type: integer
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                       linear:
                         type: object
                         description: Batches that grow by a number of nodes.
@@ -99,8 +99,8 @@ spec:
                               is no limit.
                           safetyLimit:
                             type: integer
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                           delta:
                             type: integer
                             description: The batch size grows by this number after a successful batch, and shrinks by it after
@@ -122,16 +122,16 @@ spec:
                               is no limit.
                           safetyLimit:
                             type: integer
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                           growthFactor:
                             type: integer
                             description: The batch size is multiplied by this after a successful batch, and divided by it
                               after a failure.
               compartments:
                 type: array
-                description: 'Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before
-                  linear, exponential and no strategy, then the smaller budget.'
+                description: Groups of nodes. A node that matches several compartments joins the one with the safest strategy.
+                  From safest to least safe, the order is fixed, linear, exponential, none. In a tie, the smaller budget wins.
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -170,8 +170,8 @@ spec:
                                 is no limit.
                             safetyLimit:
                               type: integer
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                         linear:
                           type: object
                           description: Batches that grow by a number of nodes.
@@ -189,8 +189,8 @@ spec:
                                 is no limit.
                             safetyLimit:
                               type: integer
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                             delta:
                               type: integer
                               description: The batch size grows by this number after a successful batch, and shrinks by it
@@ -212,8 +212,8 @@ spec:
                                 is no limit.
                             safetyLimit:
                               type: integer
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                             growthFactor:
                               type: integer
                               description: The batch size is multiplied by this after a successful batch, and divided by it

@@ -104,8 +104,8 @@ spec:
                 description: Order among NodeWrights. Lower values run first.
               sequencing:
                 type: string
-                description: 'When NodeWrights that run after this one may start on a node: once this one is complete on that
-                  node (node), or on all nodes (all).'
+                description: When the next NodeWright in priority order may start on a node. With node, it waits until this
+                  NodeWright is complete on that node. With all, it waits until this NodeWright is complete on every node.
               serial:
                 type: boolean
                 description: Run one package at a time on each node.
@@ -379,7 +379,7 @@ spec:
                           description: Whether the package supports uninstalling.
                         apply:
                           type: boolean
-                          description: Uninstall the package from every node. Requires enabled.
+                          description: 'Uninstall the package from every node. Requires enabled: true.'
           status:
             type: object
             description: The status that the operator reports. Editing it has no effect.
@@ -455,7 +455,7 @@ spec:
                 description: A counter that increases whenever the batch state is reset.
               configUpdates:
                 type: object
-                description: For each package, the changed configMap keys whose rollout is pending.
+                description: For each package, the configMap keys that changed and are not rolled out yet.
                 x-kubernetes-map-type: atomic
                 additionalProperties:
                   type: array
@@ -494,7 +494,7 @@ spec:
                           description: Number of the current batch, starting at 1.
                         evaluated:
                           type: boolean
-                          description: Whether the current batch has been evaluated.
+                          description: Whether the current batch has been counted as succeeded or failed.
                         consecutiveFailures:
                           type: integer
                           description: Number of consecutive failed batches.

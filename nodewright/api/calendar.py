@@ -88,7 +88,10 @@ class Calendar:
         return next(self._windows_from(now))
 
     def next_window(self, now: float) -> float:
-        """Return the earliest time from `now` on at which at least `minRemaining` of a window is left, or infinity."""
+        """Return the earliest time, at or after `now`, when a window is open and stays open for `minRemaining`.
+
+        Return infinity if there is no such time.
+        """
         usable = (each for each in self._windows_from(now) if each.end - max(each.start, now) >= self.min_remaining)
         return next((max(each.start, now) for each in usable), math.inf)
 
@@ -100,7 +103,10 @@ class Calendar:
         return next_opening([Calendar(self.zone, self.windows, 0, self.freezes)], now)
 
     def next_boundary(self, now: float) -> float | None:
-        """Return the next time at which a window or freeze begins or ends, or less than `minRemaining` is left."""
+        """Return the next time at which the calendar's effect on a rollout may change.
+
+        This happens when a window or freeze begins or ends, and when less than `minRemaining` of a window is left.
+        """
         window = self.window(now)
         last_call = window.end - self.min_remaining + 1 if self.min_remaining else window.end
         edges = (*window, last_call, *(edge for each in self.freezes for edge in (each.start, each.end)))
@@ -115,9 +121,10 @@ class Calendar:
 
 
 def next_common_window(calendars: Collection[Calendar], now: float) -> float | None:
-    """Return the earliest time from `now` on at which every calendar is in a window with `minRemaining` left.
+    """Return the earliest time, at or after `now`, when the windows of all calendars let a node start.
 
-    Return None if there is no such time within `HORIZON`.
+    Each calendar must then be in a window that stays open for at least its `minRemaining`. Freezes are ignored. Return
+    None if there is no such time within `HORIZON`.
     """
     moment = now
     while moment <= now + HORIZON:
@@ -129,7 +136,7 @@ def next_common_window(calendars: Collection[Calendar], now: float) -> float | N
 
 
 def next_opening(calendars: Collection[Calendar], now: float) -> float | None:
-    """Return the first time from `now` on at which all calendars let a node start, or None if there is none."""
+    """Return the earliest time, at or after `now`, when all calendars let a node start, or None if they never do."""
     moment = next_common_window(calendars, now)
     while moment is not None:
         ends = [freeze.end for each in calendars if (freeze := each.freeze(moment)) is not None]
@@ -153,7 +160,7 @@ def closed_spans(calendars: Collection[Calendar], start: float, end: float) -> l
 
 
 def longest_window(windows: Iterable[Window]) -> float:
-    """Return the length of the longest valid window, at most a week. Adjacent windows count as one."""
+    """Return the length in seconds of the longest valid window, capped at a week. Adjacent windows count as one."""
     starts = [(each.weekday * DAY + each.minute * 60, each.length) for each in _weekly(windows)]
     spans = merged(Span(week + start, week + start + length) for week in (0, WEEK) for start, length in starts)
     return min(max((each.end - each.start for each in spans), default=0), WEEK)
@@ -191,9 +198,10 @@ def _weekly(windows: Iterable[Window]) -> tuple[_Weekly, ...]:
 
 @lru_cache(maxsize=256)
 def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
-    """Return the merged windows from shortly before `week` until after `HORIZON`.
+    """Expand the weekly windows into actual periods, and merge the periods that touch or overlap.
 
-    If the last window is longer than `HORIZON`, it is treated as endless.
+    The result starts shortly before the week `week` and covers more than `HORIZON`. If the last period is longer than
+    `HORIZON`, it is treated as endless.
     """
     first, days = datetime.fromtimestamp(week * WEEK, UTC).date() - timedelta(days=9), 400
     spans = []

@@ -128,10 +128,10 @@ def _described(description: str, model: type[Model], defaults: bool) -> dict[str
 
 
 def legacy_crds() -> tuple[dict[str, Any], ...]:
-    """Return the CRDs of the legacy group: the same fields without validation, defaults or pruning (MIG).
+    """Return the CRDs of the legacy API group, `skyhook.nvidia.com` (MIG).
 
-    Legacy objects are validated when they are mirrored (MIG-1a). They must stay intact for a rollback to the old
-    operator.
+    They have the same fields as the new CRDs, but no validation, defaults or pruning, so that legacy objects stay
+    intact for a rollback to the old operator. A legacy object is validated when the operator mirrors it (MIG-1a).
     """
     return tuple(
         _legacy(crd, kind=kind, plural=plural)

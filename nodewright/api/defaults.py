@@ -1,7 +1,7 @@
 """Computes the schema defaults of an object as a JSON patch, mainly for the mutating webhook (ADM-23).
 
-Only absent fields are added. The `schema` module derives the defaults from the models, for this patch and for the CRDs
-alike.
+Only absent fields are added. The `schema` module derives the defaults from the models, so this patch and the CRDs have
+the same defaults.
 """
 
 from collections.abc import Iterator, Mapping

@@ -24,7 +24,7 @@ class StrategyKind(StrEnum):
 
 
 class Budget(Model):
-    """The limit of a compartment: exactly one of `percent` and `count` (ROL-7)."""
+    """How many of a compartment's nodes may be in progress at a time. Set either `percent` or `count` (ROL-7)."""
 
     model_config = ConfigDict(json_schema_extra={"oneOf": [{"required": ["percent"]}, {"required": ["count"]}]})
 
@@ -37,7 +37,7 @@ class Budget(Model):
 
 
 class FixedStrategy(Model):
-    """Batches of a constant size. It also defines the fields that all strategies share."""
+    """Batches of a constant size. The other strategies inherit this class's fields."""
 
     initial_batch: int = Field(default=1, json_schema_extra={"minimum": 1}, description="Size of the first batch.")
     batch_threshold: int = Field(
@@ -53,7 +53,8 @@ class FixedStrategy(Model):
     safety_limit: int = Field(
         default=50,
         json_schema_extra={"minimum": 1, "maximum": 100},
-        description="Once progress reaches this percentage, failures no longer stop the compartment or shrink batches.",
+        description="Once the compartment's progress reaches this percentage, failures no longer stop the compartment "
+        "or shrink its batches.",
     )
 
 
@@ -78,7 +79,7 @@ class ExponentialStrategy(FixedStrategy):
 
 
 class Strategy(Model):
-    """Exactly one of `fixed`, `linear` and `exponential` (ADM-21)."""
+    """How the batch size changes. Set exactly one of `fixed`, `linear` and `exponential` (ADM-21)."""
 
     model_config = ConfigDict(
         json_schema_extra={"oneOf": [{"required": ["fixed"]}, {"required": ["linear"]}, {"required": ["exponential"]}]}
@@ -138,8 +139,8 @@ class DeploymentPolicySpec(Model):
     )
     compartments: tuple[Compartment, ...] = Field(
         default=(),
-        description="Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before "
-        "linear, exponential and no strategy, then the smaller budget.",
+        description="Groups of nodes. A node that matches several compartments joins the one with the safest strategy. "
+        "From safest to least safe, the order is fixed, linear, exponential, none. In a tie, the smaller budget wins.",
     )
     reset_batch_state_on_completion: bool = Field(
         default=True,

@@ -7,9 +7,9 @@ from nodewright.api.shape import Fault, entry
 
 
 def dependency_faults(packages: Mapping[str, Package]) -> Iterator[Fault]:
-    """Yield errors for empty or mismatched dependency versions, unknown packages, and cycles.
+    """Yield an error for each `dependsOn` cycle, unknown package, and missing or wrong version.
 
-    A package that has no version of its own is reported elsewhere.
+    If a package's own `version` field is missing, the `validation` module reports that instead.
     """
     for name, package in packages.items():
         path = f"{entry('spec.packages', name)}.dependsOn"

@@ -35,14 +35,16 @@ class PodCheck(Model):
 
     @cached_property
     def query(self) -> tuple[str, str]:
-        """The namespace, and the selector as a `labelSelector` query parameter."""
+        """The namespace and the `labelSelector` query parameter with which to list these pods."""
         return self.namespace, self.selector.query()
 
 
 class Check(Model):
     """One health check. It has exactly one of `condition`, `allocatable`, `pod` and `hook`."""
 
-    name: str = Field(default="", description="Name of the check in messages.", json_schema_extra={"required": True})
+    name: str = Field(
+        default="", description="Name that identifies the check in messages.", json_schema_extra={"required": True}
+    )
     condition: ConditionCheck | None = Field(
         default=None, description="Passes if the Node has this condition with this status."
     )
@@ -58,7 +60,7 @@ class Check(Model):
 
 
 class Health(Model):
-    """The checks that a node must pass after its packages, and when the rollout halts."""
+    """The checks that a node must pass after its packages have run, and the rules for halting the rollout."""
 
     checks: tuple[Check, ...] = Field(
         default=(), description="Checks that each node must pass, in addition to Ready=True."
@@ -79,7 +81,7 @@ class Health(Model):
         description="Number of nodes that may fail. The rollout halts when more fail.",
     )
     approve_after: tuple[int, ...] = Field(
-        default=(), description="Numbers of the batches after which the rollout waits for approval."
+        default=(), description="Batch numbers. After each of these batches, the rollout waits for approval."
     )
 
     @cached_property

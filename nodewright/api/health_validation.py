@@ -16,7 +16,10 @@ _NAMESPACE: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 
 
 def health_faults(health: Health, hooks: Collection[str]) -> Iterator[Fault]:
-    """Yield the validation errors of `spec.health`, except malformed durations. `hooks` names the `Health` hooks."""
+    """Yield the validation errors of `spec.health`, except for malformed durations.
+
+    `hooks` has the names of the hooks with `when: Health`, which a check may refer to.
+    """
     names: set[str] = set()
     for index, check in enumerate(health.checks):
         path = child(_PATH, "checks", index)

@@ -1,4 +1,4 @@
-"""`spec.hooks`: calls to the endpoints configured in the operator, and their admission rules (HOK-8)."""
+"""The model and the validation of `spec.hooks`, which call external endpoints during a rollout (HOK-8)."""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
@@ -29,7 +29,10 @@ _REQUIRED_NAME: Final[dict[str, bool | int]] = {"required": True, "minLength": 1
 
 
 class Hook(Model):
-    """An HTTP endpoint or a Prometheus query that can block a rollout, or an endpoint that receives notifications."""
+    """A call to an external system: an HTTP request or a Prometheus query.
+
+    Depending on `when`, the response can block the rollout, or the call is only a notification.
+    """
 
     name: str = Field(default="", description="Name of the hook. Must be unique.", json_schema_extra={**_REQUIRED_NAME})
     when: When | None = Field(
@@ -86,7 +89,7 @@ def hook_warnings(hooks: Sequence[Hook], known: Collection[str]) -> Iterator[Fau
 
 
 def not_called(hooks: Sequence[Hook]) -> str:
-    """Return the note in which `plan` and `simulate` list the hooks that they do not call."""
+    """Return a note that lists the hooks and says that `plan` and `simulate` do not call them."""
     listed = ", ".join(f"{hook.name} ({hook.when}, endpoint {hook.endpoint})" for hook in hooks)
     return f"hooks are not called, and are assumed to allow the rollout: {listed}"
 

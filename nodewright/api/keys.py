@@ -60,9 +60,12 @@ IGNORE_LABEL: Final = f"{PREFIX}ignore"
 """A Node label with which users exclude a node from rollouts. Only the exact value `true` counts (ROL-2)."""
 RUNTIME_REQUIRED_CORDON: Final = f"{PREFIX}runtimeRequiredCordon"
 NEW_NODE: Final = f"{PREFIX}newNode"
-"""The node has had the runtime-required taint since it joined (SAF-3a)."""
+"""A Node annotation that marks a node that has had the runtime-required taint ever since it joined (SAF-3a)."""
 AUTOSCALER_PROTECTION: Final = f"{PREFIX}autoscalerProtection"
-"""Which NodeWrights protect the node from autoscalers, and which annotations were added for that (WRK-9)."""
+"""A Node annotation that lists the NodeWrights that keep autoscalers from removing the node (WRK-9).
+
+It also lists the autoscaler annotations that the operator added for this purpose.
+"""
 
 NODE_STATE_PREFIX: Final = f"{PREFIX}nodeState_"
 STATUS_PREFIX: Final = f"{PREFIX}status_"
@@ -90,11 +93,17 @@ PER_CR_PREFIXES: Final = (
     PULL_PREFIX,
     HEALTH_PREFIX,
 )
-"""The prefixes of the per-NodeWright keys on a Node. The node metadata ConfigMap omits these keys (CON-16)."""
+"""The prefixes of the Node labels and annotations that exist once for each NodeWright.
+
+They are left out of the ConfigMap through which packages read the node's metadata (CON-16).
+"""
 
 
 def own(annotations: Mapping[str, str]) -> dict[str, str]:
-    """Return the annotations that start with `nodewright.nvidia.com/`. No others affect decisions (CON-11)."""
+    """Return the annotations that start with `nodewright.nvidia.com/`.
+
+    The operator compares only these to detect a change that matters to a rollout (CON-11).
+    """
     return {key: value for key, value in annotations.items() if key.startswith(PREFIX)}
 
 
@@ -129,7 +138,7 @@ def drain_blocked_key(cr: str) -> str:
 
 
 def drain_evicted_key(cr: str) -> str:
-    """Annotation with the controllers and volumes of the pods that the drain evicts, as JSON (SAF-13, SAF-14)."""
+    """Annotation that lists, as JSON, the controllers and volumes of the pods being evicted (SAF-13, SAF-14)."""
     return DRAIN_EVICTED_PREFIX + cr
 
 
@@ -139,7 +148,7 @@ def health_key(cr: str) -> str:
 
 
 def hold_start_key(cr: str) -> str:
-    """Annotation with the RFC 3339 time at which the node was first deferred for protected pods (WRK-4)."""
+    """Annotation with the RFC 3339 time when the rollout first skipped the node for its protected pods (WRK-4)."""
     return HOLD_START_PREFIX + cr
 
 
@@ -158,9 +167,10 @@ _LONGEST_TAINT_NAME: Final = 63 - len(AUTO_TAINT_PREFIX.removeprefix(PREFIX))
 
 @lru_cache(maxsize=256)
 def auto_taint_key(taint_key: str) -> str:
-    """Annotation that records that the operator added the runtime-required taint with this key (CON-7).
+    """Annotation that shows that the operator added the runtime-required taint to the node (CON-7).
 
-    A key that does not fit into an annotation name is shortened, and a digest keeps it unique (RTR-2a).
+    The annotation's name includes the taint's key. If the key is too long, it is shortened and a digest is appended to
+    keep the name unique (RTR-2a).
     """
     if "/" not in taint_key and len(taint_key) <= _LONGEST_TAINT_NAME:
         return AUTO_TAINT_PREFIX + taint_key
@@ -198,7 +208,10 @@ ANNOTATION_NAME: Final = f"{PREFIX}name"
 ANNOTATION_PACKAGE_NAME: Final = f"{PREFIX}Package.Name"
 ANNOTATION_PACKAGE_VERSION: Final = f"{PREFIX}Package.Version"
 CONFIG_TRACKED: Final = f"{PREFIX}config-tracked"
-"""Marks a package ConfigMap for which every node state entry that used it records a digest of its data (SAF-11)."""
+"""Marks a package ConfigMap whose use is fully tracked (SAF-11).
+
+Every node state entry that ran with such a ConfigMap records a digest of the data that it used.
+"""
 RESTART_ALLOWANCE: Final = f"{PREFIX}restart-allowance"
 RESTART_LIMIT_EXCEEDED: Final = f"{PREFIX}restart-limit-exceeded"
 STATE_RECORDED: Final = f"{PREFIX}state-recorded"
@@ -226,10 +239,11 @@ _SUBDOMAIN: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:
 
 @lru_cache(maxsize=_CACHED_NAMES)
 def safe_name(limit: int, *parts: str) -> str:
-    """Return a readable, deterministic name of at most `limit` characters that is unique to the parts (CON-12).
+    """Join the parts into a readable name of at most `limit` characters that ends in their digest (CON-12).
 
-    The parts must not contain `/`; Kubernetes names and versions never do. The result is a DNS label only if the first
-    part starts with a letter or digit.
+    The same parts always give the same name, and different parts give different names. The parts must not contain `/`;
+    Kubernetes names and versions never do. The result is a DNS label only if the first part starts with a letter or
+    digit.
     """
     digest = hashlib.sha256("/".join(parts).encode("utf-8", "surrogatepass")).hexdigest()[:_DIGEST_LENGTH]
     readable = _NOT_IN_A_DNS_LABEL.sub("-", "-".join(parts).lower())
@@ -238,7 +252,7 @@ def safe_name(limit: int, *parts: str) -> str:
 
 @lru_cache(maxsize=_CACHED_NAMES)
 def label_value(*parts: str) -> str:
-    """Join the parts with `-`, or return their `safe_name` if that is not a valid label value (CON-14)."""
+    """Join the parts with `-`. If the result is not a valid label value, return `safe_name` of the parts (CON-14)."""
     value = "-".join(parts)
     if is_label_value(value):
         return value
@@ -246,7 +260,7 @@ def label_value(*parts: str) -> str:
 
 
 def is_pull(labels: Mapping[str, str]) -> bool:
-    """Whether these are the labels of a pull Job or its pod (WRK-2)."""
+    """Whether these labels belong to a Job that only pulls images, or to the pod of such a Job (WRK-2)."""
     return labels.get(LABEL_STAGE) == PULL_STAGE and LABEL_PACKAGE not in labels
 
 
@@ -290,5 +304,5 @@ def health_configmap_name(cr: str) -> str:
 
 
 def node_metadata_configmap_name(*, cr: str, node: str) -> str:
-    """Name of the ConfigMap with a node's labels and annotations for its packages (CON-16)."""
+    """Name of the ConfigMap through which packages can read their node's labels and annotations (CON-16)."""
     return safe_name(_MAX_SUBDOMAIN, cr, node, "metadata")

@@ -18,7 +18,7 @@ TIME_OF_DAY_PATTERN: Final = "^([01][0-9]|2[0-3]):[0-5][0-9]$"
 
 
 class MaxUnavailable(Model):
-    """How many of the selected nodes may be unavailable: exactly one of the two fields."""
+    """How many of the selected nodes may be unavailable. Set either `percent` or `count`."""
 
     model_config = ConfigDict(
         json_schema_extra={
@@ -77,7 +77,7 @@ class Window(Model):
     )
     duration: Duration = Field(
         default="",
-        description="How long the window stays open, in elapsed time, from 1m to 168h.",
+        description="How long the window stays open, from 1m to 168h. Daylight saving time does not change the length.",
         json_schema_extra={"required": True},
     )
 
@@ -123,7 +123,7 @@ class MaintenancePolicySpec(Model):
         default=(), description="When disruptive work may start. If unset, it may start at any time."
     )
     min_remaining: Duration | None = Field(
-        default=None, description="No node starts if less than this time remains in the window."
+        default=None, description="Work starts on a node only if the window stays open for at least this long."
     )
     freezes: tuple[Freeze, ...] = Field(default=(), description="Periods in which no work starts, disruptive or not.")
 

@@ -26,7 +26,10 @@ def check_maintenance_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault
 
 
 def all_faults(spec: MaintenancePolicySpec, shape: list[Fault]) -> list[Fault]:
-    """Return the type errors given in `shape`, plus the spec's validation errors that those errors did not cause."""
+    """Validate the spec, and return its errors together with the type errors in `shape`.
+
+    A validation error is left out if it only results from one of the type errors.
+    """
     return merge_faults(shape, _faults(spec))
 
 
@@ -39,7 +42,11 @@ def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[st
         )
     if not spec.windows and duration_seconds(spec.min_remaining or "0"):
         warnings.append(
-            Fault("spec.minRemaining", spec.min_remaining, "has no effect without windows; add one or remove it")
+            Fault(
+                "spec.minRemaining",
+                spec.min_remaining,
+                "has no effect without windows; add a window or remove this field",
+            )
         )
     return warnings
 

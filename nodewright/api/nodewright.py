@@ -1,8 +1,8 @@
 """The kind NodeWright: its spec and defaults (CON-4a, ADM-23).
 
-Parsing checks only the types, so everything that passes the CRD schema parses. `validation` reports what admission
-would reject, and the engine shows that as `InvalidSpec`. Quantities, durations and env are kept as written; properties
-return the parsed values.
+Parsing checks only the types, so every object that the CRD schema accepts can be parsed. The `validation` module checks
+the other admission rules, and the engine reports those errors as `InvalidSpec`. Quantities, durations and env are kept
+as written; properties return the parsed values.
 """
 
 from collections.abc import Mapping
@@ -29,7 +29,10 @@ CONTAINER_SHA_PATTERN: Final = "^(sha256:[0-9a-f]{64})?$"
 
 
 class Sequencing(StrEnum):
-    """Whether NodeWrights that run after this one wait for it on each node, or until it completes on all (ROL-17)."""
+    """When the next NodeWright in priority order may start on a node (ROL-17).
+
+    It waits until this NodeWright is complete on that node (`node`), or on all nodes (`all`).
+    """
 
     NODE = "node"
     ALL = "all"
@@ -152,7 +155,7 @@ class Uninstall(Model):
     """Whether the package supports uninstalling, and whether to uninstall it now (CHG-7 to CHG-10)."""
 
     enabled: bool = Field(default=False, description="Whether the package supports uninstalling.")
-    apply: bool = Field(default=False, description="Uninstall the package from every node. Requires enabled.")
+    apply: bool = Field(default=False, description="Uninstall the package from every node. Requires enabled: true.")
 
 
 class Package(Model):
@@ -245,7 +248,7 @@ class NodeWrightSpec(Model):
     )
     pre_pull_images: bool = Field(
         default=False,
-        description="Pull package and agent images to a node before its batch starts, and so before the cordon.",
+        description="Pull the package and agent images to each node before its batch starts and it is cordoned.",
     )
     workloads: Workloads = Field(
         default_factory=Workloads, description="How the rollout handles protected pods and autoscalers."
@@ -255,8 +258,8 @@ class NodeWrightSpec(Model):
     )
     sequencing: Sequencing = Field(
         default=Sequencing.NODE,
-        description="When NodeWrights that run after this one may start on a node: once this one is complete on that "
-        "node (node), or on all nodes (all).",
+        description="When the next NodeWright in priority order may start on a node. With node, it waits until this "
+        "NodeWright is complete on that node. With all, it waits until this NodeWright is complete on every node.",
     )
     health: Health | None = Field(
         default=None, description="Checks that each node must pass, and when the rollout halts or needs an approval."
@@ -295,15 +298,15 @@ class NodeWrightSpec(Model):
 
     @cached_property
     def protected_pod_matcher(self) -> Matcher:
-        """A function that takes a pod's labels and returns whether it is protected.
+        """A function that takes a pod's labels and returns whether the pod must finish before its node is drained.
 
-        An empty selector protects none (INT-4).
+        An empty selector matches no pods (INT-4).
         """
         return (lambda _: False) if self.pod_non_interrupt_labels.empty else self.pod_non_interrupt_labels.matcher
 
     @property
     def package_list(self) -> str:
-        """The packages as `status.packageList` shows them: `name:version`, by name (CON-3)."""
+        """The value of `status.packageList`: each package as `name:version`, sorted by name (CON-3)."""
         return ",".join(f"{name}:{package.version}" for name, package in sorted(self.packages.items()))
 
 

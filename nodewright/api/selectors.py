@@ -92,7 +92,7 @@ class LabelSelector(Model):
         return ",".join(terms)
 
     def canonical(self) -> Canonical:
-        """Return a form that is equal for selectors that differ only in order or notation (ADM-21)."""
+        """Return a normalized form for comparing selectors, which ignores their order and notation (ADM-21)."""
         labels = {(name, Operator.IN.value, frozenset({value})) for name, value in self.match_labels.items()}
         return frozenset(
             labels | {(each.key, each.operator, frozenset(each.values)) for each in self.match_expressions}

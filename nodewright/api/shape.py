@@ -27,9 +27,9 @@ class Fault:
     message: str
     """The problem and how to fix it, for the user."""
     reads: tuple[str, ...] = field(default=(), compare=False, repr=False, kw_only=True)
-    """The paths of the fields that, if missing, can cause this error.
+    """The paths of other fields whose absence can cause this error.
 
-    `merge_faults` uses them to drop follow-on errors.
+    `merge_faults` drops the error if one of those fields is absent only because it had the wrong type.
     """
 
     def __str__(self) -> str:
@@ -104,11 +104,11 @@ def parse_leniently(model: type[M], raw: object, *, path: str) -> tuple[M, list[
 
 
 def merge_faults(shape: Sequence[Fault], rules: Iterable[Fault]) -> list[Fault]:
-    """Combine the type errors (`shape`) with the validation errors (`rules`), leaving out follow-on errors.
+    """Combine the type errors (`shape`) with the validation errors (`rules`).
 
-    Validation runs on a model from which `parse_leniently` has removed the malformed values. A validation error is left
-    out if it is about a removed value, or if a path in its `reads` is or contains a removed value. List indexes are
-    corrected to match the original document.
+    `parse_leniently` removes values of the wrong type before validation runs, and their absence can cause misleading
+    validation errors. Such an error is dropped if its own field was removed, or if a field in its `reads` was fully or
+    partly removed. List indexes in the remaining errors are corrected to match the original document.
     """
     if not shape:
         return list(rules)
@@ -166,7 +166,7 @@ _INDEX: Final = re.compile(r"\[([0-9]{1,9})\]")
 
 
 def _removed_items(paths: Iterable[str]) -> dict[str, list[int]]:
-    """Return the sorted indexes of the list items among these paths, by the path of their list."""
+    """Find the paths that refer to list items, and map the path of each such list to the items' sorted indexes."""
     removed: dict[str, list[int]] = {}
     for path in paths:
         parent = path.rpartition("[")[0]
@@ -177,7 +177,10 @@ def _removed_items(paths: Iterable[str]) -> dict[str, list[int]]:
 
 
 def _original_path(path: str, removed: Mapping[str, Sequence[int]]) -> str:
-    """Convert a path in the parsed model to the path in the document, whose lists still have the `removed` items."""
+    """Convert a path in the parsed model to the same field's path in the original document.
+
+    List indexes can differ between the two, because parsing dropped the items in `removed`.
+    """
     original, position = "", 0
     for step in _INDEX.finditer(path):
         original += path[position : step.start()]
@@ -254,9 +257,9 @@ _TYPE_NAMES: Final = {
     "tuple_type": "a list",
 }
 _QUOTED: Final = {"int_type": "'-?[0-9]+'", "bool_type": "'(true|false)'"}
-"""For each error type, a pattern for the strings that would be valid without their quotes."""
+"""For each kind of type error, a pattern that matches values that are wrong only because they are quoted."""
 _VERSION_PATH: Final = re.compile(r"spec\.packages\[[^\]]*\]\.(version|dependsOn\[.*\])")
-"""The fields that contain a package version. No number or boolean becomes a valid version by being quoted."""
+"""Matches the fields that contain a package version. Quoting a number there would not make it a valid version."""
 _PERCENTAGE: Final = re.compile(r"(100|[1-9][0-9]?) ?%")
 
 
@@ -305,7 +308,7 @@ _NOTHING: Final = object()
 
 
 def _at(document: object, steps: Iterable[str | int]) -> object:
-    """Return the value at this path, or a sentinel that equals nothing."""
+    """Return the value at this path. If there is none, return the sentinel `_NOTHING`."""
     for step in steps:
         if isinstance(document, dict):
             document = document.get(step, _NOTHING)

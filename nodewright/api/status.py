@@ -1,7 +1,7 @@
 """The status of a NodeWright (CON-5), and the enums of node state (CON-10).
 
-The status is the operator's output, so malformed parts are dropped instead of causing an error (LIF-1). The engine
-writes the whole status, and reads back the batch state and the conditions.
+Users do not write the status, so parsing drops malformed parts instead of reporting an error (LIF-1). The engine writes
+the whole status, but uses only the batch state and the conditions as input to the next reconcile.
 """
 
 from collections.abc import Mapping
@@ -99,7 +99,9 @@ class BatchState(Model):
     """The progress of a compartment's batches (ROL-11)."""
 
     current_batch: int = Field(default=1, description="Number of the current batch, starting at 1.")
-    evaluated: bool = Field(default=False, description="Whether the current batch has been evaluated.")
+    evaluated: bool = Field(
+        default=False, description="Whether the current batch has been counted as succeeded or failed."
+    )
     consecutive_failures: int = Field(default=0, description="Number of consecutive failed batches.")
     completed_nodes: int = Field(default=0, description="Nodes that succeeded since the batch state was last reset.")
     failed_nodes: int = Field(default=0, description="Nodes that failed since the batch state was last reset.")
@@ -143,7 +145,8 @@ class NodeWrightStatus(Model):
     node_order_offset: int = Field(default=0, description="The next SKYHOOK_NODE_ORDER to assign.")
     rollout: int = Field(default=0, description="A counter that increases whenever the batch state is reset.")
     config_updates: dict[str, tuple[str, ...]] = Field(
-        default_factory=dict, description="For each package, the changed configMap keys whose rollout is pending."
+        default_factory=dict,
+        description="For each package, the configMap keys that changed and are not rolled out yet.",
     )
     compartment_statuses: dict[str, CompartmentStatus] = Field(
         default_factory=dict, description="Status of each compartment."

@@ -1,4 +1,4 @@
-"""Package versions: strict semver, and the order that distinguishes an upgrade from a downgrade (ADM-9, CHG-6)."""
+"""Validates package versions as strict semver, and compares them to tell an upgrade from a downgrade (ADM-9, CHG-6)."""
 
 from enum import Enum
 from typing import Final
@@ -34,8 +34,9 @@ def is_version(text: str) -> bool:
 def compare_versions(*, have: str, want: str) -> VersionChange:
     """Classify the change from version `have` to version `want` (CHG-6).
 
-    Versions that differ only in build metadata count as an increase. Text that is not semver, as in a hand-edited
-    entry, counts as older than any version. A valid spec therefore repairs such an entry with an upgrade.
+    If the versions differ only in build metadata, the change counts as an increase. Text that is not semver counts as
+    older than any version. If a manual edit puts such text in the node state, the operator therefore upgrades the
+    package.
     """
     if have == want:
         return VersionChange.SAME

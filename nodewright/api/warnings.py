@@ -43,7 +43,7 @@ class WarningSettings:
     has_stage_timeout: bool = True
     """Whether `JOB_STAGE_TIMEOUT` sets a timeout for stages."""
     hook_endpoints: Callable[[], Collection[str]] | None = None
-    """Returns the names in `HOOK_ENDPOINTS_FILE`; None outside the operator."""
+    """A function that returns the endpoint names in `HOOK_ENDPOINTS_FILE`. Only the operator sets this field."""
 
 
 def warn_nodewright(
@@ -123,7 +123,7 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
         message = "sets no limit, so all selected nodes start at the same time; set count or percent"
         yield Fault("spec.interruptionBudget", {}, message)
     if interrupted and not spec.drain_config.ignore_daemon_sets:
-        message = f"can keep the drains for {interrupted[0]} from finishing, because DaemonSets recreate evicted pods"
+        message = f"can make drains for package {interrupted[0]} endless, because DaemonSets recreate evicted pods"
         yield Fault("spec.drainConfig.ignoreDaemonSets", False, message)
     for name, package in spec.packages.items():
         yield from _package_warnings(package, entry("spec.packages", name), settings)
@@ -199,7 +199,7 @@ def _strategy_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
     limit = strategy.parameters.safety_limit
     if strategy.parameters.failure_threshold is not None and limit < 100:
         where = child(path, "strategy", strategy.kind.value, "failureThreshold")
-        message = f"no longer stops the compartment once its progress reaches {limit} percent (safetyLimit)"
+        message = f"is ignored once the compartment's progress reaches {limit} percent (safetyLimit)"
         yield Fault(where, strategy.parameters.failure_threshold, message)
 
 
@@ -220,6 +220,6 @@ def _batch_size_warnings(policy: PolicyDefault, path: str) -> Iterator[Fault]:
         message = f"can make batches larger than {budget}: {uncapped}; use fixed or no strategy to keep to the budget"
         yield Fault(where, None, message)
     elif size > (count or 1):
-        small = f" with fewer than {math.ceil(size * 100 / percent)} nodes" if percent and not count else ""
+        small = f" if there are fewer than {math.ceil(size * 100 / percent)} nodes" if percent and not count else ""
         message = f"makes batches larger than {budget}{small}: {uncapped}; lower initialBatch, or raise the budget"
         yield Fault(child(where, "initialBatch"), size, message)

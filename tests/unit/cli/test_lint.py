@@ -80,7 +80,7 @@ def test_a_warning_is_no_fault(file: Path, capsys: pytest.CaptureFixture[str]) -
     assert code == 0
     assert lines == [
         f"{file}:8:15: warning: DeploymentPolicy slow: spec.default.strategy.fixed.failureThreshold: "
-        "1 no longer stops the compartment once its progress reaches 50 percent (safetyLimit)"
+        "1 is ignored once the compartment's progress reaches 50 percent (safetyLimit)"
     ]
 
 

@@ -90,8 +90,8 @@ spec:
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                             type: integer
                             minimum: 1
                             maximum: 100
@@ -117,8 +117,8 @@ spec:
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                             type: integer
                             minimum: 1
                             maximum: 100
@@ -150,8 +150,8 @@ spec:
                             type: integer
                             minimum: 1
                           safetyLimit:
-                            description: Once progress reaches this percentage, failures no longer stop the compartment or
-                              shrink batches.
+                            description: Once the compartment's progress reaches this percentage, failures no longer stop
+                              the compartment or shrink its batches.
                             type: integer
                             minimum: 1
                             maximum: 100
@@ -172,8 +172,8 @@ spec:
                 required:
                 - budget
               compartments:
-                description: 'Groups of nodes. A node that matches several compartments belongs to the safest one: fixed before
-                  linear, exponential and no strategy, then the smaller budget.'
+                description: Groups of nodes. A node that matches several compartments joins the one with the safest strategy.
+                  From safest to least safe, the order is fixed, linear, exponential, none. In a tie, the smaller budget wins.
                 type: array
                 items:
                   type: object
@@ -222,8 +222,8 @@ spec:
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                               type: integer
                               minimum: 1
                               maximum: 100
@@ -249,8 +249,8 @@ spec:
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                               type: integer
                               minimum: 1
                               maximum: 100
@@ -282,8 +282,8 @@ spec:
                               type: integer
                               minimum: 1
                             safetyLimit:
-                              description: Once progress reaches this percentage, failures no longer stop the compartment
-                                or shrink batches.
+                              description: Once the compartment's progress reaches this percentage, failures no longer stop
+                                the compartment or shrink its batches.
                               type: integer
                               minimum: 1
                               maximum: 100

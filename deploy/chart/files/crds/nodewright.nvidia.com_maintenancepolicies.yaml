@@ -163,14 +163,15 @@ spec:
                       type: string
                       pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
                     duration:
-                      description: How long the window stays open, in elapsed time, from 1m to 168h.
+                      description: How long the window stays open, from 1m to 168h. Daylight saving time does not change the
+                        length.
                       type: string
                   required:
                   - start
                   - duration
                 x-kubernetes-list-type: atomic
               minRemaining:
-                description: No node starts if less than this time remains in the window.
+                description: Work starts on a node only if the window stays open for at least this long.
                 anyOf:
                 - type: integer
                 - type: string
