@@ -1,4 +1,4 @@
-"""Shell completion: commands and flags from their declarations, and names from the cluster (CLI-14).
+"""Shell completion for commands, flags, and the names of objects in the cluster (CLI-14).
 
 kubectl calls `kubectl_complete-nodewright` with the words typed so far. It expects one candidate per line, with a
 description after a tab, and a last line with a directive for the shell (4: do not complete file names).

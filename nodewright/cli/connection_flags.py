@@ -11,7 +11,10 @@ import typer
 
 
 class ConnectionFlag(NamedTuple):
-    """A kubectl flag, and which field of `Overrides` it sets. A flag without `metavar` takes no value."""
+    """A kubectl connection flag, and the field of the transport's `Overrides` that stores its value.
+
+    A flag without `metavar` takes no value.
+    """
 
     names: tuple[str, ...]
     field: str

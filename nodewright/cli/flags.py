@@ -42,7 +42,7 @@ class Output(StrEnum):
 
 
 class DryRun(StrEnum):
-    """Whether writes are made (CLI-8)."""
+    """The values of `--dry-run` (CLI-8)."""
 
     NONE = "none"
     CLIENT = "client"
@@ -51,7 +51,10 @@ class DryRun(StrEnum):
 
 @dataclass(slots=True)
 class Flags:
-    """The common flags of a command line. If `namespace` is None, it is discovered (CLI-2)."""
+    """The global flags, which every command accepts.
+
+    If `namespace` is None, the plugin searches the cluster for the operator's namespace (CLI-2).
+    """
 
     namespace: str | None = None
     output: Output = Output.TABLE
@@ -281,7 +284,7 @@ def _plain(arguments: Sequence[str]) -> list[str]:
 
 
 def _shaped(text: str | None) -> str | None:
-    """Keep the line breaks of the examples in a help text."""
+    """Format a help text so that click does not rewrap its examples."""
     return (
         None
         if text is None
@@ -370,7 +373,10 @@ class RootGroup(PluginGroup):
     hides_flags = False
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Resolve the command. For a synonym, or a command inside a group, suggest the right one."""
+        """Look up a command by name.
+
+        If the name is a known synonym or belongs to a subcommand, fail with a suggestion of the correct command.
+        """
         if args and not ctx.resilient_parsing and args[0] not in self.commands:
             found = [*_SYNONYMS.get(args[0], ())]
             found += [

@@ -1,8 +1,8 @@
 """`nodewright lint`: checks manifests against the schema and the admission rules, without a cluster (CLI-9).
 
 It checks every file and object, even after an error, and exits with 1 if there are errors. It skips the rules that need
-a cluster, such as those about node state or about a policy that is not in the files. This module is imported only when
-the command runs.
+a cluster, such as rules that read node state or look up a policy that is not in the files. This module is imported only
+when the command runs.
 """
 
 import json

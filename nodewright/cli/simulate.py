@@ -126,10 +126,10 @@ def _write_report(file: Path, played: Played, errors: Console) -> bool:
 
 
 def play_before(console: Console, request: Request, *, live: bool, verbose: bool = False) -> tuple[Played, float]:
-    """Run the simulation while showing a live table or lines. Returns the result and the real seconds it took.
+    """Run the simulation and show its progress. Return the result and the elapsed wall-clock seconds.
 
     Raises:
-        ManifestError, OSError: as `play`.
+        ManifestError, OSError: `play` raised the error.
     """
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(_PrintableFormatter("%(name)s: %(message)s"))
@@ -232,7 +232,10 @@ def _start(options: Options, manifests: Sequence[Manifests]) -> float | None:
 
 
 def start_now(manifests: Sequence[Manifests]) -> float | None:
-    """Return the current time if a policy has windows or freezes. Otherwise return None: the date does not matter."""
+    """Return the default start time of a simulation: now, if a MaintenancePolicy has windows or freezes.
+
+    Otherwise the date does not affect the rollout, and the result is None.
+    """
     is_timed = any(not policy.calendar.is_trivial for each in manifests for policy in each.maintenance.values())
     return float(int(time.time())) if is_timed else None
 
@@ -250,7 +253,7 @@ def _with_policies(options: Options, nodes: MadeNodes, manifests: Manifests) -> 
 
 
 def _statuses(manifests: Manifests) -> dict[str, Mapping[str, Any]]:
-    """Return the `status` of each NodeWright whose manifest has one, as after `kubectl get -o yaml`."""
+    """Return the `status` of each NodeWright whose manifest includes one, such as output of `kubectl get -o yaml`."""
     found = ((each, each.fields.get("status")) for each in manifests.documents if each.kind == keys.NODEWRIGHT_KIND)
     return {document.name: status for document, status in found if isinstance(status, Mapping)}
 

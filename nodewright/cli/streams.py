@@ -41,5 +41,5 @@ def _prepare() -> None:
 
 
 def _let_go() -> None:
-    """Redirect standard output to the null device, or Python's flush at exit would print an error."""
+    """Redirect standard output to the null device, so that Python does not print an error when it flushes at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -1,4 +1,4 @@
-"""Approves batches, retries and accepts nodes, and resumes a halted rollout (HLT-7a to HLT-9)."""
+"""Commands that approve a batch, recheck or accept unhealthy nodes, and resume a halted rollout (HLT-7a to HLT-9)."""
 
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -33,9 +33,9 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
 
 
 async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
-    """Send failed nodes back to `verifying`.
+    """Run the health checks again on nodes that failed them, by setting their health phase to `verifying`.
 
-    Checks still compare each node with its baseline, the values that were measured before the node was changed.
+    The checks compare each node with the same baseline as before: the values measured before the node was changed.
     """
 
     def verified(state: NodeHealth) -> NodeHealth | None:
@@ -90,7 +90,10 @@ async def _with_health(session: Session, name: str) -> NodeWrightObject:
 
 
 async def _record(session: Session, name: str) -> tuple[HealthRecord | None, set[str]]:
-    """Return the health record that the operator's next reconcile would compute, and the selected nodes' UIDs."""
+    """Return the rollout's up-to-date `HealthRecord`, and the UIDs of the nodes that the NodeWright selects.
+
+    The record is computed locally, in the same way as in the operator's next reconcile.
+    """
     sight = await look(session, name)
     cr = sight.cr(name)
     if cr is None:

@@ -1,4 +1,7 @@
-"""`pause`, `resume`, `disable` and `enable`, which set or remove two annotations (ROL-18, CON-7a, CLI-4)."""
+"""The commands `pause`, `resume`, `disable` and `enable` (ROL-18, CON-7a, CLI-4).
+
+Each command sets or removes the NodeWright's pause annotation or its disable annotation.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -23,7 +26,7 @@ _skyhook = msgspec.json.Decoder(LegacyObject)
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """Describes one of the four commands: the annotation that it sets or removes, and the texts that it prints."""
+    """The definition of `pause`, `resume`, `disable` or `enable`: its annotation and the texts that it prints."""
 
     key: str
     is_set: bool
@@ -38,7 +41,8 @@ ORDERS: Final[Mapping[str, Order]] = {
         is_set=True,
         done="paused",
         question="Pause NodeWright {}?",
-        effect="no new work starts, running stages are suspended, and later NodeWrights on the same nodes wait",
+        effect="no new work starts, running stages are suspended, "
+        "and NodeWrights that run after it on the same nodes wait",
     ),
     "resume": Order(keys.PAUSE, is_set=False, done="resumed"),
     "disable": Order(
@@ -72,7 +76,10 @@ async def switch(session: Session, order: Order, name: str, *, yes: bool) -> int
 
 
 async def resume(session: Session, name: str, *, yes: bool) -> int:
-    """End a pause. If the rollout is halted, stop counting failed nodes that were deleted or unselected (HLT-7a)."""
+    """Resume a NodeWright that is paused, or whose rollout was halted by failed nodes (HLT-7a).
+
+    In a halted rollout, failed nodes that were deleted or are no longer selected stop counting against `maxFailed`.
+    """
     cr = await session.nodewright(name)
     change, note = await health.resumption(session, cr)
     code = 0
@@ -97,10 +104,10 @@ async def reject_if_mirrored(session: Session, cr: NodeWrightObject) -> None:
 
 
 async def _is_followed(session: Session, name: str) -> bool:
-    """Whether the operator keeps this NodeWright in sync with a Skyhook, which must exist and be valid (MIG-1, MIG-1a).
+    """Whether the operator keeps this NodeWright in sync with a Skyhook (MIG-1, MIG-1a).
 
-    Returns False if the user cannot read Skyhooks. If the operator then undoes the user's edit, it reports that in an
-    event on the NodeWright.
+    The operator does so only while the Skyhook exists and is valid. Returns False if the user cannot read Skyhooks. The
+    operator may then undo the user's edit, and reports this in an event on the NodeWright.
     """
     try:
         skyhook = _skyhook.decode(await session.client.get(SKYHOOK, name, timeout=TIMEOUT))

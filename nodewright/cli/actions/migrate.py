@@ -101,7 +101,10 @@ async def _at_work(session: Session, crs: Collection[str], nodes: Sequence[Node]
 
 
 def _left_cordoned(node: Node, taken: Collection[str]) -> Iterator[str]:
-    """Yield a message for each cordon that the old operator set for a Skyhook that will not be migrated."""
+    """Yield a message for each cordon on the node that will remain after the migration.
+
+    A cordon remains if the old operator set it for a Skyhook that is not being migrated.
+    """
     for key in sorted(node.metadata.annotations) if node.spec.unschedulable else ():
         cr = key.removeprefix(_OLD_CORDON)
         if key.startswith(_OLD_CORDON) and cr not in taken:
@@ -153,13 +156,16 @@ def _told(kind: str, source: LegacyObject, outcome: mirror.Outcome, *, there: bo
         case mirror.Waits():
             return "mirror", f"{new} {source.name} is created after DeploymentPolicy {outcome.policy}"
         case mirror.Foreign():
-            return "blocked", f"{new} {source.name} already exists and is not a mirror of this object; rename one"
+            return (
+                "blocked",
+                f"{new} {source.name} already exists and is not a mirror of this object; rename one of them",
+            )
         case mirror.Refused():
             return "refused", ". ".join(filter(None, (str(outcome), mirror.under_another_name(kind, source.name))))
 
 
 async def status(session: Session) -> int:
-    """Show the migration progress of each mirrored NodeWright."""
+    """Show the migration progress of each NodeWright that mirrors a Skyhook."""
     found = await _look(session)
     table, skyhooks = Table(_STATUS), {each.name: each for each in found.skyhooks}
     adopted = [each.metadata.name for each in found.mirrors if is_adopted(each.metadata)]
@@ -236,7 +242,7 @@ def _why_not(name: str, there: bool, ours: Sequence[Node], whole: Sequence[Node]
 
 
 def _kept_back(cr: str, nodes: Sequence[Node]) -> str:
-    """Describe the cordons or taints that the old operator has no record of and would never remove."""
+    """Describe the cordons or taints that would remain after a rollback, because the old operator did not set them."""
     key = keys.cordon_key(cr)
     cordoned = [node.name for node in nodes if node.spec.unschedulable and _is_only_ours(node, key)]
     if cordoned:
@@ -265,7 +271,7 @@ def _is_only_ours(node: Node, key: str) -> bool:
 
 
 def _moved_on(node: Node, cr: str) -> bool:
-    """Whether the node state now differs from the old operator's copy in a package, stage or state."""
+    """Whether the node's progress differs from the progress that the old operator's annotation records."""
     key = keys.node_state_key(cr)
     ours, theirs = node.metadata.annotations.get(key), node.metadata.annotations.get(legacy.old_key(key))
     return bool(_progress(ours) != _progress(theirs and with_whole_versions(theirs)))
@@ -280,9 +286,9 @@ def _progress(text: str | None) -> Any:
 
 
 def _is_begun(entry: Mapping[str, Any]) -> bool:
-    """Whether this operator has started the entry's stage, and the stage has not finished.
+    """Whether the new operator has started the entry's stage, and the stage has not finished.
 
-    The stage's Job would keep running after this operator is stopped for a rollback (LIF-12a).
+    Such a stage matters for a rollback, because its Job keeps running after the new operator is stopped (LIF-12a).
     """
     return bool(entry.get("run")) and entry.get("state") != "complete"
 

@@ -1,4 +1,4 @@
-"""`node list|status|reset|ignore|unignore` (CLI-5)."""
+"""Implements `node list`, `node status`, `node reset`, `node ignore` and `node unignore` (CLI-5)."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -44,7 +44,7 @@ _STATUS = (
 
 
 async def show_list(session: Session, name: str, selector: str | None) -> int:
-    """List the nodes that a NodeWright selects, and those that still have its labels or annotations."""
+    """List the nodes that a NodeWright selects, and any other nodes that still have its labels or annotations."""
     cr = known(await session.nodewright(name))
     table = Table(_LIST)
     for node in await session.nodes(label_selector=selector):
@@ -59,7 +59,7 @@ async def show_list(session: Session, name: str, selector: str | None) -> int:
 
 
 async def show_status(session: Session, wanted: Sequence[str], name: str | None, selector: str | None) -> int:
-    """Show the state of each node under each NodeWright."""
+    """Show each node's state, separately for each NodeWright."""
     nodes = await session.nodes(label_selector=selector)
     nodes = chosen(nodes, wanted) if wanted else nodes
     crs = (
@@ -80,7 +80,10 @@ async def show_status(session: Session, wanted: Sequence[str], name: str | None,
 
 
 def _seen_by(node: Node, crs: Sequence[Known], *, only: str | None) -> list[OnNode]:
-    """Return the NodeWrights that select the node or have annotations on it, even if they have been deleted."""
+    """Return the node's state for each NodeWright that selects the node or has annotations on it.
+
+    A deleted NodeWright is included if its annotations are still on the node.
+    """
     found = {cr.name: OnNode(node, cr.name, cr.spec) for cr in crs if cr.selects(node)}
     specs = {cr.name: cr.spec for cr in crs}
     for name in touched_by(node):
@@ -115,7 +118,7 @@ def _item(on: OnNode, **more: Any) -> Mapping[str, Any]:
 
 
 async def reset(session: Session, wanted: Sequence[str], name: str, *, yes: bool, force: bool = False) -> int:
-    """Remove a NodeWright's node state on nodes, so that all its packages run there again (CHG-14)."""
+    """Remove a NodeWright's node state from the given nodes, so that all its packages run there again (CHG-14)."""
     nodes = chosen(await session.nodes(), wanted)
     found = await session.nodewright_or_none(name)
     cr = editable(found) if found is not None else None
@@ -140,8 +143,8 @@ def warn_of_skipped_steps(
 ) -> str:
     """Warn that a rerun without --force skips the steps that already succeeded (SAF-8).
 
-    Returns the confirmation prompt. The warning becomes the first line of the prompt, or is printed now if the user
-    will not be prompted. There is no warning if nothing will run again on these nodes.
+    Returns the confirmation prompt with the warning as its first line. If the user will not be prompted, the warning is
+    printed immediately instead. There is no warning if the command reruns nothing on these nodes.
     """
     if cr is None or cr.object.metadata.deletion_timestamp is not None or not any(map(cr.selects, nodes)):
         return question

@@ -1,7 +1,7 @@
 """Pure functions that compute how `reset`, `package rerun` and `update-state` edit a node.
 
-Each edit returns a patch of NodeWright's own labels and annotations, or None if the node needs no change. An edited
-entry loses its run ID, so that the operator ignores the Jobs of the previous run.
+An edit is a function that takes a node and returns a patch of NodeWright's own labels and annotations, or None if the
+node needs no change. An edited entry loses the run ID that links it to its Jobs, so the operator ignores those Jobs.
 
 No edit uncordons a node. If the NodeWright still selects the node, the cordon annotation stays, so that the operator
 uncordons the node after the rerun. Otherwise the annotation is removed (CHG-14, CLI-6, CLI-7, INT-9, INT-15, LIF-12a).
@@ -31,7 +31,8 @@ def reset(
 ) -> Edit:
     """Return an edit that removes the node state, or only the entries that match `package` and `version`.
 
-    The edit keeps the entries that `from_beginning` returns, and restarts the drain timeout (INT-9).
+    The edit keeps any entry that the operator needs for the rerun; see `rerun_entries.from_beginning`. It also restarts
+    the drain timeout (INT-9).
     """
 
     def edit(node: Node) -> NodePatch | None:
@@ -63,7 +64,10 @@ def reset(
 
 
 def rerun(known: Known, name: str, stage: Stage | None, *, force: bool = False) -> Edit:
-    """Return an edit that reruns the spec's version of the package, from the beginning or from a stage (CLI-6)."""
+    """Return an edit that runs a package again, from the beginning or from a stage (CLI-6).
+
+    The edit applies to the package version that the NodeWright's spec names.
+    """
     key = f"{name}|{known.spec.packages[name].version}"
 
     def edit(node: Node) -> NodePatch | None:
@@ -81,10 +85,10 @@ def rerun(known: Known, name: str, stage: Stage | None, *, force: bool = False) 
 
 
 def _failed_for(known: Known, state: NodeState, key: str) -> list[Entry]:
-    """Return the entry that ran a failed interrupt on behalf of the entry `key` (INT-15).
+    """Return the entry whose interrupt failed, if the entry `key` shares that interrupt (INT-15).
 
-    Several packages can share one interrupt, which only one of them runs. That package must be rerun too, or the failed
-    Job is not deleted.
+    When several packages share an interrupt, only one package runs it. That package must be rerun too, or the operator
+    does not delete the failed Job.
     """
     member = state[key]
     if not member.at(Stage.INTERRUPT, State.SKIPPED):
@@ -99,7 +103,10 @@ def _from_beginning(known: Known, name: str, state: NodeState, *, force: bool) -
 
 
 def owes_something(package: Package, entry: Entry) -> bool:
-    """Whether the package needs an interrupt, because of `interrupt` or a matching `configInterrupts` key (LIF-8)."""
+    """Whether the package has an interrupt to run on this node (LIF-8).
+
+    It does if its spec sets `interrupt`, or if a changed configMap key matches `configInterrupts`.
+    """
     if package.interrupt is not None:
         return True
     return any(config_key_matches(pattern, key) for pattern in package.config_interrupts for key in entry.config_keys)
@@ -170,7 +177,7 @@ def readable(node: Node, cr: str) -> NodeState:
 
 
 def uninstall_given_up(known: Known | None, entry: Entry) -> str | None:
-    """Warn that removing this entry skips the package's uninstall. Return None if no uninstall is due (INT-15a)."""
+    """Return a warning if removing this entry would skip the package's uninstall, or else None (INT-15a)."""
     if entry.stage.is_uninstall:
         return (
             f"{entry.key} will count as uninstalled, and its {entry.stage.value} stage is abandoned; "

@@ -1,4 +1,4 @@
-"""`package status` and `package rerun` (CLI-6)."""
+"""Implements `package status` and `package rerun` (CLI-6)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -160,7 +160,9 @@ async def rerun(
             continue
         start = chosen_stage and rerun_entries.starting_stage(entry, chosen_stage)
         if start is not chosen_stage:
-            session.printer.note(f"node/{node.name}: {start} of {key} has not succeeded, so the rerun begins there")
+            session.printer.note(
+                f"node/{node.name}: {start} of {key} has not succeeded, so the rerun begins at {start}"
+            )
         if start is Stage.INTERRUPT and not node_edits.owes_something(spec, entry):
             session.printer.note(
                 f"node/{node.name}: {key} has no interrupt to run, so it continues with post-interrupt"
@@ -175,7 +177,7 @@ async def rerun(
 
 
 def _why_absent(cr: Known, package: Package) -> str:
-    """Explain what happens to a package that has no entry on a node (LIF-9, CHG-12)."""
+    """Say whether and when the package will run on a node that has no entry for it (LIF-9, CHG-12)."""
     if cr.object.metadata.deletion_timestamp is not None:
         return "the NodeWright is being deleted, so nothing will run there"
     if package.uninstall.enabled and package.uninstall.apply:

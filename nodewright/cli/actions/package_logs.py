@@ -1,8 +1,8 @@
 """`package logs`: finds and prints the log of a package's current or most recent step (CLI-6).
 
 Without `--node`, the command uses the node where a step is running or ran last. On that node it finds the package's
-latest pod, by the entry's run ID or else by the package label. In that pod it prefers a running container, then a
-failed one, then the one that did the stage's work.
+latest pod, by the entry's run ID or else by the package label. It prints the log of the pod's running container. If no
+container is running, it uses a failed container, or else the container that ran the stage.
 
 A permanently failed interrupt has no pod, so the end of its log is read from an annotation on the Job (JOB-13). With
 `-f`, the command also follows the attempts, steps and stages that start afterwards.
@@ -32,7 +32,7 @@ LOOK_AGAIN: Final = 1.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """The command's arguments."""
+    """The arguments of `package logs`, which say whose log to print and how."""
 
     package: str
     nodewright: str
@@ -44,7 +44,7 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A container of a pod: one attempt at one step of a stage."""
+    """One attempt at one step of a stage, identified by the pod and the container that ran the step."""
 
     pod: Pod
     container: str
@@ -154,7 +154,7 @@ def _step(node: Node, package: str, entries: Sequence[Entry], pods: Iterable[Pod
 def _of_package(
     node: Node, package: str, entries: Sequence[Entry], pods: Iterable[Pod], stage: Stage | None
 ) -> list[Pod]:
-    """Return the package's pods on the node, newest first. Pods of the current run come before all others."""
+    """Return the package's pods on the node, newest first. Pods with the entry's run ID come before all others."""
     runs = {entry.run for entry in entries if entry.run}
     found: list[tuple[tuple[bool, str, str], Pod]] = []
     for pod in pods:
@@ -182,7 +182,8 @@ class _Named(msgspec.Struct, frozen=True):
 def _container(pod: Pod) -> Step | None:
     """Choose the container whose log is shown.
 
-    Prefer the running container, then the last one that failed, then the one that ran the stage before its check.
+    Prefer the running container, then the last container that failed. Otherwise choose the container that ran the stage
+    itself rather than the stage's check.
     """
     steps = pod.status.init_container_statuses
     for step in steps:
@@ -242,7 +243,7 @@ def _write(chunk: bytes) -> None:
 async def _follow(
     session: Session, namespace: str, wanted: Wanted, node: Node, step: Step, stage: Stage | None
 ) -> None:
-    """Follow one step after another, until the package or the requested stage has finished on the node."""
+    """Stream the log of each step in turn, until the package or the requested stage has finished on the node."""
     seen: set[tuple[str, str, int]] = set()
     tail = wanted.tail
     while True:
@@ -293,9 +294,10 @@ async def _jobs(session: Session, namespace: str, wanted: Wanted) -> list[Job]:
 async def _last_lines(
     session: Session, namespace: str, wanted: Wanted, entries: Mapping[str, Sequence[Entry]], stage: Stage | None
 ) -> Job | None:
-    """Return the latest Job that has the end of a deleted pod's log in an annotation (JOB-13).
+    """Return the package's latest Job that has saved log lines, or None (JOB-13).
 
-    `entries` maps each node's name to the package's entries on that node.
+    The last lines of a deleted pod's log are saved in an annotation on its Job. `entries` maps each node's name to the
+    package's entries on that node.
     """
     runs = {node_label(node): {entry.run for entry in own if entry.run} for node, own in entries.items()}
     for job in sorted(await _jobs(session, namespace, wanted), key=_made, reverse=True):
@@ -314,8 +316,9 @@ def _made(claimant: Job | Pod) -> str:
 
 
 def _is_later(job: Job, pod: Pod) -> bool:
-    """Whether the Job belongs to a newer run than the pod.
+    """Whether the Job belongs to a more recent run of the package than the pod does.
 
-    Timestamps have whole seconds, so a Job from the same second counts as newer if its run ID differs.
+    The Job must have a different run ID and must not be older than the pod. Equal times are allowed, because timestamps
+    have a resolution of one second.
     """
     return _made(job) >= _made(pod) and job.metadata.annotations.get(keys.RUN) != pod.metadata.annotations.get(keys.RUN)

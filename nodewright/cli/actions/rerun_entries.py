@@ -1,4 +1,4 @@
-"""Computes the entries that `package rerun`, `reset` and `node reset` leave on a node (CHG-14, SAF-7, SAF-8)."""
+"""Computes a package's node state entries after `package rerun`, `reset` or `node reset` (CHG-14, SAF-7, SAF-8)."""
 
 import hashlib
 from collections.abc import Collection
@@ -15,8 +15,8 @@ from nodewright.model.node_state import Entry, Stage, State
 def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force: bool) -> list[Entry]:
     """Return the entries to keep for a package that is rerun from the beginning. Usually there are none.
 
-    An entry is kept only if the operator still needs it to know one of three things. An upgrade is unfinished, the user
-    passed `--force`, or a package with `uninstall.enabled` is installed on the host.
+    An entry is kept in three cases, because the operator would otherwise lose information: an upgrade is unfinished,
+    the user passed `--force`, or a package with `uninstall.enabled` is installed on the host.
     """
     package = known.spec.packages.get(name)
     if package is None or is_to_go(known, name) or any(entry.stage.is_uninstall for entry in entries):
@@ -33,9 +33,9 @@ def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force
 
 
 def from_stage(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:
-    """Return a copy of the entry that runs again from `stage`.
+    """Return a copy of the entry that makes the operator rerun the package from `stage`.
 
-    If the entry's `apply` or `upgrade` has not succeeded yet, the copy starts from that stage instead.
+    If the package's `apply` or `upgrade` stage has not succeeded yet, the rerun starts from that stage instead.
     """
     start = starting_stage(entry, stage)
     if start is not stage or (force and not stage.is_interrupt) or _needs_upgrade(entry):
@@ -45,12 +45,15 @@ def from_stage(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entr
 
 
 def starting_stage(entry: Entry, asked: Stage) -> Stage:
-    """Return the stage at which a rerun begins. It never skips an `apply` or `upgrade` that has not succeeded."""
+    """Return the stage at which a rerun begins.
+
+    This is the stage `asked`, unless the package still has to complete `apply` or `upgrade` first.
+    """
     return asked if asked is Stage.APPLY else unfinished_stage(entry) or asked
 
 
 def unfinished_stage(entry: Entry) -> Stage | None:
-    """Return `apply` or `upgrade` if the entry still has that stage to complete."""
+    """Return `apply` or `upgrade` if that is the entry's next stage to complete, or else None."""
     stage = next_stage(entry)
     return stage if stage in (Stage.APPLY, Stage.UPGRADE) and entry.state is not State.UNKNOWN else None
 
@@ -88,7 +91,10 @@ def settled(entry: Entry) -> Entry:
 
 
 def is_to_go(known: Known, name: str) -> bool:
-    """Whether the package is to be uninstalled, by its spec (CHG-7) or by the NodeWright's deletion (CHG-11)."""
+    """Whether the package must be uninstalled (CHG-7, CHG-11).
+
+    This is true if `uninstall.enabled` is set, and either `uninstall.apply` is set or the NodeWright is being deleted.
+    """
     package = known.spec.packages.get(name)
     if package is None or not package.uninstall.enabled:
         return False
@@ -96,7 +102,7 @@ def is_to_go(known: Known, name: str) -> bool:
 
 
 def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:
-    """Return a copy of the entry that runs `stage` again (LIF-12a).
+    """Return a copy of the entry that makes the operator run `stage` again (LIF-12a).
 
     If the stage has already started, the copy gets a new run ID, so that the operator does not reuse the running Job.
     """

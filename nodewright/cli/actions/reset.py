@@ -1,4 +1,4 @@
-"""`reset`, `deployment-policy reset` and `update-state` (CLI-7)."""
+"""Implements `reset`, `deployment-policy reset` and `update-state` (CLI-7)."""
 
 import re
 import time
@@ -65,7 +65,7 @@ async def reset(
         )
     if not touched:
         session.printer.note(
-            f"no node has {'an entry of ' + package if package else 'node state'} of NodeWright {name}"
+            f"no node has {'an entry for package ' + package if package else 'node state'} of NodeWright {name}"
         )
     question = f"Reset NodeWright {name} on {len(touched)} of {counted(len(nodes), 'node')}?"
     if not force:
@@ -77,7 +77,7 @@ async def reset(
 
 @asynccontextmanager
 async def _holding_batches(session: Session, name: str, nodes: int) -> AsyncIterator[None]:
-    """Ask the operator to start no batch while the nodes are being reset (SAF-17).
+    """Ask the operator not to start a batch while the nodes are being reset (SAF-17).
 
     Otherwise the first batch would contain only the few nodes that were reset first.
     """
@@ -102,7 +102,7 @@ async def _holding_batches(session: Session, name: str, nodes: int) -> AsyncIter
 
 
 def _readable(session: Session, nodes: Sequence[Node], cr: str) -> list[Node]:
-    """Return the nodes whose node state can be parsed. Print an error for each other node, and continue (LIF-4)."""
+    """Return the nodes whose node state can be parsed, and print an error for each node that is left out (LIF-4)."""
     found = []
     for node in nodes:
         try:
@@ -117,7 +117,7 @@ def _readable(session: Session, nodes: Sequence[Node], cr: str) -> list[Node]:
 async def reset_batches(session: Session, name: str, *, yes: bool) -> int:
     """Restart the rollout at its first batch, without rerunning any package.
 
-    `name` is a NodeWright, or a DeploymentPolicy to restart every NodeWright that uses the policy.
+    `name` is the name of a NodeWright or a DeploymentPolicy. For a policy, every NodeWright that uses it is restarted.
     """
     crs = await _concerned(session, name)
     nodes = await session.nodes()

@@ -1,4 +1,4 @@
-"""Checks a package's source for what would fail on a node (AGT-2, AGT-4, CON-18)."""
+"""Checks a package's files for problems that would make the package fail on a node (AGT-2, AGT-4, CON-18)."""
 
 import difflib
 import json
@@ -51,7 +51,7 @@ class NoPackageError(Exception):
 
 
 def package_directory(directory: Path) -> Path:
-    """Return the package directory: `directory` itself, or the one inside an image's root file system."""
+    """Return `directory` if it is a package. If it is an unpacked image, return the package directory inside it."""
     for each in (directory, directory / PACKAGE_IN_IMAGE):
         if (each / config.FILE).is_file():
             return each
@@ -112,7 +112,7 @@ def _names(document: Mapping[str, Any]) -> Iterator[Finding]:
         if modes.get(stage) and not modes.get(stage + CHECK):
             yield _warning(
                 f"{_MODES}{stage}{CHECK}",
-                f"has no steps, so {stage} counts as complete as soon as its programs succeed",
+                f"has no steps, so nothing verifies the result of the {stage} steps",
             )
     if modes.get(INTERRUPT):
         yield _warning(f"{_MODES}{INTERRUPT}", "its steps never run: the NodeWright defines the interrupt")

@@ -39,12 +39,15 @@ async def kubernetes_version(target: Installation) -> Result:
             Verdict.FAILED, "{} is older than {}.{}, the oldest supported version".format(version, *OLDEST), fix
         )
     if (int(found[1]), int(found[2])) < RECOMMENDED:
-        return Result(Verdict.WARNING, f"{version} works, but a resumed stage can take two minutes to continue", fix)
+        return Result(Verdict.WARNING, f"{version} works, but a paused stage can take two minutes to resume", fix)
     return Result(Verdict.OK, version)
 
 
 async def crds(target: Installation) -> Result:
-    """Check that each CRD is served with every field that this program knows. The API server drops other fields."""
+    """Check that the installed CRDs have every field that this program knows.
+
+    The API server silently drops any field that a CRD lacks.
+    """
     problems, versions = [], set()
     expected = [each for each in target.expected if each["kind"] == _CRD.kind]
     for wanted in expected:
@@ -81,7 +84,7 @@ def _missing(wanted: Mapping[str, Any], live: Mapping[str, Any], path: str) -> I
 
 
 async def permissions(target: Installation) -> Result:
-    """Ask the API server whether the operator's service account has each permission of its roles."""
+    """Ask the API server whether the operator's service account has every permission that the operator needs."""
     account = target.pod_spec.get("serviceAccountName", _OPERATOR)
     subject = {
         "user": f"system:serviceaccount:{target.namespace}:{account}",
@@ -139,8 +142,10 @@ async def pod_security(target: Installation) -> Result:
     level = namespace["metadata"].get("labels", {}).get(_ENFORCE)
     fix = Fix("allow privileged pods there:", f"kubectl label namespace {name} {_ENFORCE}=privileged --overwrite")
     if level is None:
-        message = f"namespace {name} sets no level, so the cluster's default decides whether package pods can run"
+        message = f"namespace {name} sets no Pod Security level, so the cluster's default may reject package pods"
         return Result(Verdict.WARNING, message, fix)
     if level != "privileged":
-        return Result(Verdict.FAILED, f"namespace {name} enforces {level}, which rejects package pods", fix)
+        return Result(
+            Verdict.FAILED, f"namespace {name} enforces Pod Security level {level}, which rejects package pods", fix
+        )
     return Result(Verdict.OK, f"namespace {name} allows privileged pods")

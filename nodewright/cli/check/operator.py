@@ -70,7 +70,10 @@ async def leader(target: Installation) -> Result:
 
 
 async def webhooks(target: Installation) -> Result:
-    """Check that the API server reaches the webhooks, by a dry run of a NodeWright that they must reject."""
+    """Check that the API server can reach the webhooks.
+
+    The check creates an invalid NodeWright as a dry run, and expects the validating webhook to reject it.
+    """
     path = resources.NODEWRIGHT.path()
     try:
         await target.session.client.request("POST", path, query={"dryRun": "All"}, body=_PROBE, timeout=TIMEOUT)
@@ -82,10 +85,12 @@ async def webhooks(target: Installation) -> Result:
             )
             return Result(Verdict.FAILED, error.message, fix)
         if f'{keys.GROUP}" denied the request' in error.message:
-            return Result(Verdict.OK, "the API server reaches them, and they reject an invalid NodeWright")
+            return Result(Verdict.OK, "the webhooks are reachable and reject an invalid NodeWright")
         if error.status < 500 and "denied" in error.message:
-            return Result(Verdict.SKIPPED, f"another admission policy rejected the test first: {error.message}")
+            return Result(
+                Verdict.SKIPPED, f"an unrelated admission policy rejected the test NodeWright: {error.message}"
+            )
         raise
     if target.is_disabled("ENABLE_WEBHOOKS"):
         return Result(Verdict.SKIPPED, "ENABLE_WEBHOOKS is false")
-    return Result(Verdict.WARNING, "no webhook validates NodeWrights, so an invalid one is stored", target.reinstall)
+    return Result(Verdict.WARNING, "no webhook validates NodeWrights, so invalid ones are accepted", target.reinstall)

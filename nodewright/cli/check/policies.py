@@ -1,4 +1,4 @@
-"""Checks that no MaintenancePolicy holds nodes by mistake."""
+"""Checks for MaintenancePolicy mistakes that would block nodes forever or make a policy ineffective."""
 
 import time
 
@@ -12,7 +12,10 @@ from nodewright.operator.caches.api_resources import NODE
 
 
 async def maintenance_policies(target: Installation) -> Result | None:
-    """Check that each policy is valid and selects a node, and that the windows that apply to each node overlap."""
+    """Check that each MaintenancePolicy is valid and selects at least one node.
+
+    Also check that policies that select the same node have overlapping maintenance windows.
+    """
     policies = [each.policy for each in await read_policies(target.session)]
     if not policies:
         return None

@@ -18,7 +18,7 @@ from nodewright.cli.output.printer import Printer
 from nodewright.manifests.installation import installation
 
 Check = Callable[[Installation], Awaitable[Result | None]]
-"""Returns None if the cluster has nothing to check."""
+"""A function that runs one check. It returns None if the check does not apply to this cluster."""
 
 CHECKS: Final[Mapping[str, Check]] = {
     "Kubernetes": cluster.kubernetes_version,

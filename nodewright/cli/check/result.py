@@ -1,4 +1,4 @@
-"""The input and the result of a check."""
+"""The types that all installation checks share: `Installation` is their input, and `Result` is their output."""
 
 import shlex
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Fix:
-    """What to do, and the command that does it, if there is one."""
+    """Advice on how to fix a problem, optionally with a command to run."""
 
     text: str
     command: str = ""
@@ -27,7 +27,7 @@ class Fix:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of one check. A warning or a failure has a fix."""
+    """The result of one check. A warning or a failure includes advice on how to fix it."""
 
     verdict: Verdict
     message: str
@@ -36,14 +36,14 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """The installation that is checked."""
+    """The NodeWright installation to check: the operator's namespace, its Deployment and the expected objects."""
 
     session: Session
     namespace: str
     expected: list[dict[str, Any]]
     """The objects that this version of the program would install."""
     deployment: dict[str, Any] | None
-    """None if the operator runs outside the cluster, or the user may not list Deployments."""
+    """The operator's Deployment; None if the operator runs outside the cluster or Deployments cannot be listed."""
 
     @property
     def pod_spec(self) -> dict[str, Any]:
@@ -57,7 +57,7 @@ class Installation:
 
     @property
     def reinstall(self) -> Fix:
-        """The fix for objects that are missing or outdated."""
+        """The advice to reinstall the operator, for checks that find missing or outdated objects."""
         image = self.pod_spec["containers"][0]["image"] if self.pod_spec else "IMAGE"
         variables = self.pod_spec["containers"][0].get("env") or () if self.pod_spec else ()
         agent = next((each.get("value") for each in variables if each["name"] == "AGENT_IMAGE"), None) or "AGENT_IMAGE"

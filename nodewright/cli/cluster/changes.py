@@ -1,7 +1,7 @@
-"""The plugin's only write path: it previews, confirms, and writes with preconditions (CLI-7, CLI-8).
+"""Makes all of the plugin's writes: shows a preview, asks for confirmation, then patches each object (CLI-7, CLI-8).
 
-A `Change` computes a JSON patch from an object's current state. The patch tests the UID and the old value of everything
-it touches (CON-11). After a conflict, the object is read again and the patch is recomputed.
+A `Change` computes a JSON patch from an object's current state. The patch has `test` operations for the object's UID
+and for each value that it changes (CON-11). After a conflict, the object is read again and the patch is recomputed.
 """
 
 import asyncio
@@ -59,7 +59,10 @@ class Change:
 
 
 def of_node(node: Node, change: Callable[[Node], NodePatch | None], done: str, *effects: str) -> Change:
-    """Return a `Change` to a node's labels and annotations. `change` computes the patch, or None if none is needed."""
+    """Return a `Change` to a node's labels and annotations.
+
+    The function `change` takes the node and returns the patch, or None if the node needs no change.
+    """
     decoder = msgspec.json.Decoder(Node)
 
     def patch(raw: bytes) -> Patch:
@@ -75,12 +78,12 @@ def of_node(node: Node, change: Callable[[Node], NodePatch | None], done: str, *
 
 
 def of_annotation(cr: NodeWrightObject, key: str, value: str | None, done: str, *effects: str) -> Change:
-    """Set or remove an annotation of a NodeWright."""
+    """Return a `Change` that sets or removes an annotation of a NodeWright."""
     return of_annotations(cr, {key: value}, done, *effects)
 
 
 def of_annotations(cr: NodeWrightObject, values: Mapping[str, str | None], done: str, *effects: str) -> Change:
-    """Set or remove annotations of a NodeWright in one patch."""
+    """Return a `Change` that sets or removes several annotations of a NodeWright in one patch."""
 
     def patch(raw: bytes) -> Patch:
         live = msgspec.json.decode(raw, type=NodeWrightObject)

@@ -19,7 +19,10 @@ def run_on_nodewright(
     package: str | None = None,
     nodes: Sequence[str] = (),
 ) -> None:
-    """Run a command on the named NodeWright, or on the only one that matches the package and the nodes."""
+    """Run a command on one NodeWright.
+
+    If the user named no NodeWright, use the only one that matches the command's package and node arguments.
+    """
 
     async def resolved(session: Session) -> int | None:
         return await action(session, await _only_match(session, package, nodes) if name is None else name)

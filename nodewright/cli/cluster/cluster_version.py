@@ -26,7 +26,10 @@ async def of_cluster(session: Session) -> Mapping[str, str]:
 
 
 async def _of_operator(session: Session, namespace: str) -> str:
-    """Return the version of the operator's Deployment, or else the most common one in node annotations (CON-7)."""
+    """Return the operator's version, as shown by its Deployment.
+
+    Without a Deployment, return the operator version that occurs most often in Node annotations (CON-7).
+    """
     deployed = await _deployed(session, namespace)
     if deployed:
         return deployed

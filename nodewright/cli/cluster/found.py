@@ -1,4 +1,4 @@
-"""Lookups for commands: parsed specs, nodes by name or pattern, and a node's state under one NodeWright."""
+"""Helpers that parse a NodeWright's spec, find nodes by name or pattern, and read a NodeWright's progress on a node."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ from nodewright.model.objects import Node, NodeWrightObject
 
 MISSING_STATUS = "unknown"
 PER_CR = (keys.NODE_STATE_PREFIX, keys.STATUS_PREFIX, keys.CORDON_PREFIX)
-"""The prefixes of the annotations that show that a NodeWright has worked on a node.
+"""The prefixes of the Node annotations that a NodeWright leaves when it works on a node.
 
 The `version_` annotation is not among them, because it is never removed (RTR-2).
 """
@@ -48,11 +48,12 @@ def known(cr: NodeWrightObject) -> Known:
 
 
 def editable(cr: NodeWrightObject) -> Known:
-    """Return the NodeWright, if its node state may be edited.
+    """Return the parsed NodeWright, after checking that commands may edit its node state.
 
     Raises:
-        CommandFailed: the NodeWright has not yet copied its node state from the old operator. That copy would
-            restore any state that a command removed, and would be skipped if a command added state (MIG-4).
+        CommandFailed: the NodeWright is being migrated, and the old operator's node state has not been copied yet. If a
+            command removed state now, the copy would restore it. If a command added state, the operator would skip the
+            copy (MIG-4).
     """
     name = cr.metadata.name
     if is_mirror(cr.metadata) and not is_adopted(cr.metadata) and cr.metadata.deletion_timestamp is None:
@@ -65,7 +66,7 @@ def editable(cr: NodeWrightObject) -> Known:
 
 @dataclass(frozen=True, slots=True)
 class OnNode:
-    """A node's state under one NodeWright."""
+    """The progress and status of one NodeWright on one node."""
 
     node: Node
     cr: str
@@ -78,7 +79,7 @@ class OnNode:
 
     @property
     def status(self) -> str:
-        """The node's status under this NodeWright, as the operator last wrote it."""
+        """The status that the operator last wrote to the node for this NodeWright."""
         return self.node.metadata.annotations.get(keys.status_key(self.cr), MISSING_STATUS)
 
     @property

@@ -19,7 +19,10 @@ _VERDICTS: Final = {Code.HOOK_DENIED.value: Verdict.DENIED, Code.HOOK_UNAVAILABL
 
 
 class PublishedReplies(Mapping[HookCall, HookReply]):
-    """The denied and failed hook calls that the NodeWright's status reports. The results of other calls are unknown."""
+    """The hook responses that can be read from the NodeWright's status.
+
+    The status reports only calls that were denied or that failed, so the results of all other calls are unknown.
+    """
 
     def __init__(self, cr: CR, now: float) -> None:
         self._of_nodes: dict[HookCall, HookReply] = {}

@@ -1,7 +1,7 @@
 """Finds the operator's namespace by trying `nodewright`, then `skyhook`, then all others (CLI-2).
 
-The search looks for the operator's Lease, its Deployment, or one of its Jobs. If it finds none, the result is the first
-of the namespaces `nodewright` and `skyhook` that exists. If neither exists, the result is `nodewright`.
+The search looks for the operator's Lease, Deployment or Jobs. If it finds none of these, it falls back to `nodewright`,
+or to `skyhook` if only that namespace exists.
 """
 
 from typing import Final

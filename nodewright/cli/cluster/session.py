@@ -96,7 +96,7 @@ class Session:
         return found
 
     async def nodewright_or_none(self, name: str) -> NodeWrightObject | None:
-        """Return the NodeWright, or None. An invalid name is never put into a URL path."""
+        """Return the named NodeWright, or None if it does not exist. For an invalid name, no request is sent."""
         if not keys.is_dns_subdomain(name):
             return None
         try:
@@ -288,7 +288,7 @@ async def serves(session: Session, group: str) -> bool:
 
 
 def explained(error: ApiError | TransportError | ConfigError) -> str:
-    """Describe an error and what to do about it."""
+    """Return a message that describes the error and tells the user what to do."""
     match error:
         case Unauthorized():
             return f"authentication failed: {error.message or error.reason}; log in again, or choose another --context"

@@ -1,7 +1,8 @@
-"""Lists the cluster's objects into the operator's own stores, so that commands can run its engine (CLI-10).
+"""Reads the cluster into the operator's in-memory stores, so that commands can run its engine locally (CLI-10).
 
-This module neither watches nor writes. It reads rejected evictions from node annotations (INT-8). It cannot see what a
-running operator keeps only in memory: rejected writes, and the count of failures that a package did not cause.
+This module neither watches nor writes. It reads rejected evictions from node annotations (INT-8). Two things are not
+available, because a running operator keeps them only in memory: the writes that the API server rejected, and the number
+of failed attempts that were not the package's fault.
 """
 
 import asyncio
@@ -40,7 +41,7 @@ from nodewright.operator.caches.snapshots import Catalog, Snapshots
 from nodewright.operator.settings import Settings, SettingsError
 
 MOST_DRAINING = 200
-"""Pods are listed per node for up to this many nodes. Above that, listing all pods of the cluster is cheaper."""
+"""If more nodes than this are being drained, all pods are listed in one request instead of node by node."""
 
 
 @dataclass(slots=True)
@@ -55,13 +56,13 @@ class Pods:
         return self.by_node.get(node)
 
     def protected(self, query: str) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-        """Running pods with these labels, by node."""
+        """Return the running pods that match the label selector `query`, grouped by node."""
         return self.by_query.get(query, {}) if query else {}
 
 
 @dataclass(slots=True)
 class Sight:
-    """The cluster state that was read, and an engine to plan with it."""
+    """A local copy of the cluster's state, with an engine that computes what the operator would do in that state."""
 
     stores: Stores
     catalog: Catalog
@@ -78,7 +79,7 @@ class Sight:
         return self.catalog.cr(name)
 
     def snapshot(self, cr: CR) -> Snapshot:
-        """Return the snapshot for a reconcile of the NodeWright."""
+        """Return the `Snapshot` that the engine needs as input to reconcile the NodeWright."""
         refused = _refused_evictions(cr.name, self.stores.nodes.values(), self.now)
         snapshot = self.snapshots.of(cr, busy={}, refused=refused, unproven={}, given={}, gate=_gate(cr))
         return snapshot if self.hooks_allow else replace(snapshot, hooks=PublishedReplies(cr, self.now))
@@ -106,17 +107,17 @@ def seconds_of(text: object) -> float | None:
 
 
 def takeover_reason(cr: CR) -> Reason | None:
-    """Return why a mirrored NodeWright has not taken over its nodes from the old operator yet, or None (MIG-4).
+    """Return why a NodeWright that mirrors a Skyhook has not taken over its nodes yet, or None (MIG-4).
 
-    There can be a reason even if the state copied from the old operator shows every node as complete.
+    The takeover can still be pending when the old operator's node state shows every node as complete.
     """
     return _gate(cr).held if is_mirror(cr.meta) and not is_adopted(cr.meta) else None
 
 
 def _gate(cr: CR) -> MigrationHold:
-    """Read from the NodeWright's conditions whether a migration is blocking it (MIG-3, MIG-4).
+    """Read from the NodeWright's conditions whether a migration is blocking its rollout (MIG-3, MIG-4).
 
-    A migration blocks it while the old operator is still working, or until its nodes have been taken over.
+    The rollout is blocked while the old operator is still working, and until the NodeWright has taken over its nodes.
     """
     told = {str(each.get("type")): each for each in published_conditions(cr)}
     untaken = is_mirror(cr.meta) and not is_adopted(cr.meta)
@@ -135,8 +136,8 @@ def _gate(cr: CR) -> MigrationHold:
 async def look(session: Session, name: str, proposed: NodeWrightSpec | None = None) -> Sight:
     """Read everything that the operator would read for this NodeWright.
 
-    If the user cannot list Jobs, pods or ConfigMaps, print a note and continue without them. `proposed` is a new spec
-    that the caller wants to preview. The pods that this spec protects are read too.
+    If the user cannot list Jobs, pods or ConfigMaps, print a note and continue without them. To preview a new spec,
+    pass it as `proposed`, so that its protected pods are read too.
 
     Raises:
         Forbidden: NodeWrights, policies or nodes cannot be listed. The result would be wrong without them.

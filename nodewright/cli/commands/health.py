@@ -1,4 +1,4 @@
-"""`approve` and `health retry|accept` (HLT-8, HLT-9)."""
+"""Declares the commands `approve`, `health retry` and `health accept` (HLT-8, HLT-9)."""
 
 from typing import Annotated
 
@@ -46,7 +46,7 @@ def accept(context: typer.Context, name: NodeWrightName, nodes: Nodes, yes: Yes 
 
 
 def register(app: typer.Typer) -> None:
-    """Add the command and the group."""
+    """Add `approve` and the `health` command group to the application."""
     app.command(cls=PluginCommand)(approve)
     health = group("Retry or override the health checks of nodes.", "kubectl nodewright health retry gpu-driver gpu-07")
     for command in (retry, accept):

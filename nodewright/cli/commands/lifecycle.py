@@ -1,4 +1,4 @@
-"""`pause`, `resume`, `disable` and `enable`, on their own and under `lifecycle` (CLI-4)."""
+"""Declares `pause`, `resume`, `disable` and `enable`, as top-level commands and in the `lifecycle` group (CLI-4)."""
 
 from collections.abc import Callable
 from typing import Any
@@ -11,7 +11,7 @@ from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of, g
 def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
     """Pause a NodeWright. Its running stages are suspended.
 
-    NodeWrights that come after it in priority order wait on the nodes that they share with it.
+    On the nodes that it selects, NodeWrights that run after it in priority order wait too.
 
     Example: kubectl nodewright pause gpu-tuning
     """
@@ -21,7 +21,7 @@ def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> Non
 def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
     """Resume a paused NodeWright.
 
-    If failed nodes have halted the rollout, those that were deleted or are no longer selected stop counting.
+    If the rollout is halted, failed nodes that were deleted or are no longer selected stop counting against maxFailed.
 
     Example: kubectl nodewright resume gpu-tuning
     """

@@ -47,7 +47,7 @@ def rollback_check(context: typer.Context) -> None:
 
 
 def register(app: typer.Typer) -> None:
-    """Add the group."""
+    """Add the `migrate` command group to the application."""
     commands = group(
         "Inspect a migration from skyhook.nvidia.com. These commands change nothing.",
         "kubectl nodewright migrate check",

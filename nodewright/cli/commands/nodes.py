@@ -1,4 +1,4 @@
-"""`node list|status|reset|ignore|unignore` (CLI-5)."""
+"""Declares the `node` commands: `list`, `status`, `reset`, `ignore` and `unignore` (CLI-5)."""
 
 from typing import Annotated
 
@@ -94,7 +94,7 @@ def _label(context: typer.Context, wanted: list[str], *, ignored: bool) -> None:
 
 
 def register(app: typer.Typer) -> None:
-    """Add the group."""
+    """Add the `node` command group to the application."""
     node = group("Show, reset or ignore nodes.", "kubectl nodewright node status gpu-07")
     node.command("list", cls=PluginCommand)(list_)
     for command in (status, reset, ignore, unignore):

@@ -1,4 +1,4 @@
-"""`package status|rerun|logs|uninstall` (CLI-6, CLI-18)."""
+"""Declares the `package` commands that need a cluster: `status`, `rerun`, `logs` and `uninstall` (CLI-6, CLI-18)."""
 
 from typing import Annotated
 
@@ -111,7 +111,7 @@ def uninstall(context: typer.Context, package: PackageName, nodewright: OfNodeWr
 
 
 def register(app: typer.Typer) -> None:
-    """Add the group."""
+    """Add the `package` command group to the application."""
     package = group(
         "Manage packages (status, logs, rerun, uninstall) and write your own (new, lint, run).",
         "kubectl nodewright package status drivers --nodewright gpu-tuning",

@@ -117,7 +117,7 @@ def simulate(
         list[str] | None,
         typer.Option(
             help="Add a protected pod that finishes after TIME, such as node-0003=24h. "
-            "NAMESPACE/POD=2h makes an existing pod finish instead. Repeatable.",
+            "NAMESPACE/POD=2h sets when an existing pod finishes. Repeatable.",
             show_default=False,
             metavar="NODE=TIME",
         ),

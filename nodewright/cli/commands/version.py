@@ -1,4 +1,4 @@
-"""`version` (CLI-3)."""
+"""Declares the `version` command (CLI-3)."""
 
 from typing import Annotated
 

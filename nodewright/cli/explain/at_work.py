@@ -1,8 +1,8 @@
 """Determines whether an operator is running (CLI-10).
 
-This module reads the operator's Lease, and also checks whether the operator makes the writes that are due. The Lease
-alone is not enough: an operator that never started, or runs without `LEADER_ELECT`, has no Lease. A Lease may also look
-expired only because this machine's clock is wrong.
+This module reads the operator's Lease, and also waits briefly to see whether pending node updates are made. The Lease
+alone is not enough. There is no Lease if the operator never started, but also if it runs without `LEADER_ELECT`. A
+Lease may also look expired only because this machine's clock is wrong.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ MOMENT: Final = 2.0
 _LOOKED_AT: Final = 5
 """How many of the nodes with pending writes are sampled."""
 _CERTAIN: Final = 4
-"""A Lease certainly counts as expired after this many lease durations without a renewal, even with clock skew."""
+"""After this many lease durations without a renewal, clock skew is ruled out and the Lease counts as expired."""
 
 
 class _LeaseSpec(msgspec.Struct, frozen=True, rename="camel"):
@@ -64,7 +64,10 @@ async def leaderless(session: Session, cr: str, due: Collection[str], now: float
 
 
 async def _stands_still(session: Session, cr: str, due: Collection[str]) -> bool:
-    """Whether the operator fails to make an expected update to the status or the nodes within `MOMENT` seconds."""
+    """Wait `MOMENT` seconds, and return True if the nodes in `due` and the NodeWright's status did not change.
+
+    Return False immediately if `due` is empty, because no update is expected then.
+    """
     if not due:
         return False
     nodes = sorted(due)[:_LOOKED_AT]

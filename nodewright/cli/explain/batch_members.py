@@ -1,4 +1,4 @@
-"""Finds the unfinished nodes of the current batch, which the nodes outside the batch are waiting for (CLI-10)."""
+"""Finds the unfinished nodes of the current batch, so that `explain` can say what other nodes wait for (CLI-10)."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,10 @@ def members_of(cr: str, nodes: Iterable[Node]) -> Members:
 
 
 def release_by(reason: Reason, members: Members) -> str:
-    """Return the "Unblocks when" text of a reason. If the batch is full, the text names its unfinished nodes."""
+    """Return the "Unblocks when" text for a waiting node.
+
+    If the node is waiting because the current batch is full, the text names the unfinished nodes in that batch.
+    """
     if reason.code is not Code.BATCH_FULL:
         return reason.release
     where = _COMPARTMENT.search(reason.text)

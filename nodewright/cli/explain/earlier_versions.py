@@ -1,4 +1,4 @@
-"""Lists the package versions on the nodes that a halted rollout has not changed, to help a rollback (HLT-10)."""
+"""Shows which package versions a halted rollout was replacing, so that the user can roll back to them (HLT-10)."""
 
 from collections import Counter
 from typing import Final
@@ -17,9 +17,9 @@ _SHOWN: Final = 3
 
 
 def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
-    """Return a line for `explain` that lists the package versions on the unchanged nodes, keyed by its title.
+    """Return `{title: text}` for `explain`. The text lists the package versions on nodes that are not changed yet.
 
-    The result is empty unless the rollout is halted and nodes are waiting because of that.
+    The result is empty unless the rollout is halted and the halt keeps nodes waiting.
     """
     if plan.health is None or not plan.health.halted:
         return {}

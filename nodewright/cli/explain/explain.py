@@ -1,7 +1,7 @@
 """`explain NAME [NODE]`: shows why each incomplete node is waiting, since when, and what unblocks it (CLI-10).
 
-The command runs the operator's engine on the current cluster state, which gives a reason for each waiting node. A node
-without a reason is waiting only for the operator, so the command then checks that an operator is running.
+The command runs the operator's engine on the current cluster state, and the engine reports what blocks each node. If
+nothing blocks an incomplete node, the command checks whether an operator is running.
 """
 
 import time
@@ -53,7 +53,7 @@ TOLD: Final = (
     Code.LEGACY_HOLD.value,
     Code.ADOPTION.value,
 )
-"""The conditions and pending configuration changes that are shown above the nodes (CHG-1)."""
+"""The condition types whose messages `explain` prints above the list of nodes (CHG-1)."""
 
 _NODES = (
     Column("NODE"),
@@ -107,8 +107,8 @@ async def show(session: Session, name: str, node: str | None) -> int:
 def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> Explanation:
     """Explain why each incomplete node is waiting.
 
-    `silent` is a message that says that no operator is running, or None if one is. `told` lists the operator's writes
-    that the API server rejected.
+    If no operator is running, `silent` is the message that says so; otherwise it is None. `told` lists the operator's
+    writes that the API server rejected.
     """
     plan = sight.plan(cr)
     if cr.meta.deletion_timestamp is not None:
@@ -162,7 +162,7 @@ def _status(plan: Plan) -> str:
 
 
 def held_configurations(plan: Plan) -> list[str]:
-    """Return a message for each pending configuration change, with what it waits for (CHG-1)."""
+    """Return a message for each pending configuration change that says why it is not applied yet (CHG-1)."""
     return [event.note for event in plan.events if event.reason == _CONFIG_UPDATE_HELD]
 
 
@@ -209,9 +209,9 @@ def _is_due(held: Held) -> bool:
 
 
 _BY_THE_OPERATOR: Final = frozenset({Code.CORDON, Code.CONFIG_HELD, Code.ADOPTION, Code.DEPENDENCY})
-"""The reasons for waiting that end with the operator's next writes.
+"""The reasons for waiting that the operator resolves by itself in its next reconcile.
 
-`DEPENDENCY` is among them because a node whose dependency is blocked reports a different reason.
+`DEPENDENCY` is included because the dependency can run. If it were blocked, the node would report that reason instead.
 """
 
 
@@ -225,7 +225,7 @@ def _is_operators_turn(outcome: NodeOutcome) -> bool:
 
 
 def _lasting(outcome: NodeOutcome) -> Reason | None:
-    """Return the node's reason, or None if the node only waits for a dependency whose Job is about to be created."""
+    """Return why the node is waiting, or None if it only waits for a dependency whose Job is about to be created."""
     reason = outcome.reason
     return None if reason is not None and reason.code is Code.DEPENDENCY and outcome.plan.creates else reason
 
@@ -239,7 +239,7 @@ _RELEASE: Final[Mapping[str, str]] = {
 
 
 def _package(outcome: NodeOutcome) -> str:
-    """Return the package that the reason most likely concerns: a failed one, else one in progress."""
+    """Return the package that the node is most likely waiting on: a failed package, or else one in progress."""
     for state in (State.ERRORING, State.IN_PROGRESS):
         for entry in outcome.entries.values():
             if entry.state is state:

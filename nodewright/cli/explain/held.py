@@ -8,9 +8,9 @@ from nodewright.model.times import rfc3339
 
 
 class Then(NamedTuple):
-    """The command to run after the cause is fixed, and the argument for this node.
+    """A command for the user to run after fixing the cause, split into the command and its last argument.
 
-    The argument is separate, so that the commands for several nodes can be merged into one.
+    The argument names the node or its Job. It is separate so that the commands for several nodes can be merged.
     """
 
     command: str
@@ -45,7 +45,10 @@ class Held:
 
 
 def then_of(members: Sequence[Held]) -> str:
-    """Return a single command to run for all these nodes after the fix, or an empty string if none is needed."""
+    """Return one command that resumes all these nodes after the user has fixed the cause.
+
+    Return an empty string if the nodes need no command, or need different commands.
+    """
     found = [name.then for name in members if name.then is not None]
     if not found or len({each.command for each in found}) > 1:
         return ""

@@ -29,7 +29,10 @@ class StoredPolicy(NamedTuple):
 
     @property
     def state(self) -> str:
-        """`open`, `closed`, `invalid`, or `unknown` if the operator has not written a status yet."""
+        """Whether the policy allows work now: `open` or `closed`.
+
+        The value is `invalid` for an invalid policy, and `unknown` if the operator has not written a status yet.
+        """
         if self.policy.spec is None:
             return "invalid"
         return "unknown" if self.status is None else "open" if self.status.open else "closed"

@@ -69,12 +69,12 @@ class _Event(msgspec.Struct, frozen=True, rename="camel"):
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """The operator's recent rejected writes, by node."""
+    """The operator's writes that the API server recently rejected, by node."""
 
     by_node: Mapping[str, Reason] = field(default_factory=dict)
 
     def of(self, node: str) -> Reason | None:
-        """Return the rejection for a node, if any."""
+        """Return the rejected write that blocks this node, or None."""
         return self.by_node.get(node)
 
 

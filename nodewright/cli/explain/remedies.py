@@ -41,7 +41,7 @@ def leaving_command(cr: str, node: str, *, has_work: bool) -> str:
 
 
 def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str) -> Then | None:
-    """Return the command that resumes the node after a fix, if user action is needed (JOB-6, JOB-15b)."""
+    """Return the command that the user must run after fixing the cause, or None if none is needed (JOB-6, JOB-15b)."""
     if reason.code in (Code.UNRESPONSIVE, Code.NEVER_ACKNOWLEDGED):
         return Then("kubectl nodewright node ignore", node)
     if reason.code is not Code.STAGE_FAILED:
@@ -86,7 +86,7 @@ def _pods(cr: str, node: str, package: str, reason: Reason) -> str:
 
 
 def _eviction(cr: str, node: str, package: str, reason: Reason) -> str:
-    """Return the command that edits `drainConfig` or shows the PodDisruptionBudget that denied an eviction."""
+    """Return a command for a blocked drain, which either edits `drainConfig` or shows the PodDisruptionBudget."""
     del node, package
     if "drainConfig" in reason.release:
         return f"kubectl edit nodewright {cr}"
@@ -111,8 +111,9 @@ def _its(kind: str) -> Command:
 def _other_interrupt(cr: str, node: str, package: str, reason: Reason) -> str:
     """Return a command that inspects the interrupt that the node is waiting for.
 
-    If the interrupt belongs to this NodeWright, the command shows its log. If it belongs to another NodeWright, the
-    command describes that NodeWright's Jobs, because `explain` there might only point back to this NodeWright.
+    If the interrupt belongs to this NodeWright, the command shows the interrupt's log. If it belongs to another
+    NodeWright, the command describes that NodeWright's Jobs. Suggesting `explain` for the other NodeWright would not
+    help, because the two NodeWrights may be waiting for each other.
     """
     found = _PREDECESSOR.search(reason.text)
     return _its("jobs,pods")(found[1], node, package, reason) if found else _logs(cr, node, package, reason)

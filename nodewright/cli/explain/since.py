@@ -16,9 +16,9 @@ _CONDITIONS: Final[Mapping[Code, str]] = {Code.IGNORED: "NodesIgnored"}
 def since_of(sight: Sight, cr: CR, name: str, reason: Reason | None) -> float | None:
     """Return when the node started waiting.
 
-    The result is the first of these times that is known: the time in `reason`, the last transition of the matching
-    condition, the creation of the node's latest Job, the node's selection for a batch, and the time at which the node
-    or the NodeWright became incomplete.
+    Use the time in `reason` if it has one. Otherwise use the first of these times that is available: when the
+    NodeWright's condition for this reason last changed, when the node's latest Job was created, when the node was
+    selected for a batch, or when the node or the NodeWright became incomplete.
     """
     if reason is not None and reason.since is not None:
         return reason.since

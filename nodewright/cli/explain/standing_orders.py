@@ -1,6 +1,7 @@
-"""Finds when and by which program a NodeWright was paused or disabled (CLI-10).
+"""Finds when a NodeWright was paused or disabled, and which client did it (CLI-10).
 
-Only `managedFields` records this: the annotation has no time, and pausing does not change `Ready`.
+Only `managedFields` records this. The pause and disable annotations have no timestamp, and pausing does not change the
+`Ready` condition.
 """
 
 import dataclasses
@@ -37,7 +38,10 @@ class _Object(msgspec.Struct, frozen=True):
 
 
 async def with_their_time(session: Session, name: str, held: Sequence[Held]) -> Sequence[Held]:
-    """Return a copy of `held` in which paused or disabled nodes say when, and by which program, that was requested."""
+    """Add to each paused or disabled node in `held` when the NodeWright was paused or disabled, and by which client.
+
+    Returns a new list. The other nodes are unchanged.
+    """
     code = next((each.code for each in held if each.code in _ORDERS), None)
     if code is None:
         return held

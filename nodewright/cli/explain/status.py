@@ -36,14 +36,14 @@ _COLUMNS: Final = (
 )
 _BUDGETS: Final = tuple(map(Column, ("NAME", "POLICY", "COMPARTMENT", "BATCH", "COMPLETE", "IN-PROGRESS", "BUDGET")))
 _NORMAL: Final = (Code.RUNNING, Code.BATCH_FULL, Code.EVALUATION, DUE)
-"""Reasons of a rollout that is going well. They are listed after the others."""
+"""The reasons for waiting that are normal in a healthy rollout. They are listed after the other reasons."""
 _REASONS_SHOWN: Final = 3
 _NODES_SHOWN: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
 class _Reason:
-    """One reason and the nodes that it affects. `nodes` is empty if it affects the whole NodeWright."""
+    """A reason for waiting, and the nodes that it affects. `nodes` is empty if it affects the whole NodeWright."""
 
     code: str
     message: str

@@ -1,7 +1,8 @@
 """Serves a live report of a rollout on the loopback interface while `watch --web` runs (CLI-12).
 
-The page polls for its data, and the cluster is read at most once per interval for all viewers. The URL contains a
-token, since every local user can reach the loopback. Only reads are served.
+The page polls the server for data. However many browsers are open, the server reads the cluster at most once per
+polling interval. The URL contains a secret token, because every user of this machine can reach the loopback interface.
+The server is read-only.
 """
 
 import asyncio

@@ -21,11 +21,13 @@ def completed_at(cr: str, node: Node) -> float:
 def last_cordon(
     cr: str, spec: NodeWrightSpec, node: Node, picked: float, spans: Sequence[Span]
 ) -> tuple[float, float | None] | None:
-    """Return when the node was cordoned and uncordoned in its latest batch, or None if it was not cordoned.
+    """Estimate `(start, end)` of the node's cordon in its latest batch. Return None if it was not cordoned.
 
-    The end is None while the node is still cordoned. The start is taken to be the end of the stages that run without a
-    cordon. The end is that of the last stage that needs a cordon, or of the health checks. If the Jobs were deleted, a
-    complete node with an interrupt counts as cordoned from its selection for the batch until its completion.
+    The cordon is assumed to start when the stages that need no cordon have finished. It is assumed to end after the
+    last stage that needs a cordon, or after the health checks. `end` is None while the node is still cordoned.
+
+    If a complete node's Jobs were deleted and a package has an interrupt, the cordon is assumed to last from the node's
+    selection for the batch until its completion.
     """
     spans = [span for span in spans if span.start >= picked]
     is_cordoned = node.metadata.annotations.get(keys.cordon_key(cr)) == "true"

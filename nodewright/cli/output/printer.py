@@ -127,7 +127,7 @@ class Printer:
         sys.stdout.write(f"{''.join(parts)}\n")
 
     def prose(self, words: str, *, indent: int = 2, is_command: bool = False) -> None:
-        """Print a line, wrapped between words on a narrow terminal. A wrapped command can still be copied."""
+        """Print a line, wrapping it between words on a narrow terminal. A command in the line can still be copied."""
         width = terminal_width()
         if width is None or len(words) <= width or (is_command and re.search("[\"']", words)):
             self.line(words)
@@ -162,7 +162,7 @@ class Printer:
     def painted(self, words: str, *, like: str = "") -> str:
         """Color a status or state if the output is a terminal. Other text is returned unchanged.
 
-        With `like`, the text gets the color of that status instead.
+        To color any other text, pass the status whose color it should get as `like`.
         """
         code = _COLOURS.get(like or words.strip()) if self.flags.colour else None
         if not code:

@@ -1,8 +1,7 @@
 """`report NAME`: writes the same HTML page as `simulate --report`, but for a real rollout (CLI-12a).
 
-The page is built from what the cluster still has: the batch numbers in Node annotations, the Jobs and pods whose TTL
-has not expired, and the reason why each node is waiting now. Notes on the page list the data that is missing. Nothing
-is written to the cluster.
+The page is built from the batch numbers in Node annotations, the Jobs and pods that have not been deleted yet, and each
+node's current reason for waiting. Notes on the page list the data that is missing. Nothing is written to the cluster.
 """
 
 import asyncio
@@ -49,9 +48,9 @@ _AFTER_A_STAGE: Final = (
     Code.HEALTH_UNKNOWN,
 )
 _AFTER_VERIFYING: Final = (Code.SOAKING, Code.HEALTH_FAILED)
-"""The reasons that a node can have only after its health checks have run.
+"""The reasons for waiting that occur only after a node's health checks have run.
 
-The report shows the time between the node's last stage and the start of such a reason as "verifying".
+For a node with such a reason, the report shows "verifying" from the end of its last stage until the wait began.
 """
 
 
@@ -207,7 +206,8 @@ def _add_cordons(
 ) -> None:
     """Add each node's most recent cordon to the timeline.
 
-    Also take each complete node's finish time from its Node condition, because its Jobs may have been deleted.
+    Also set the finish time of each complete node. That time comes from a Node condition, because the node's Jobs may
+    have been deleted.
     """
     for name, picked in picks.items():
         node, track = sight.stores.nodes.get(name), timeline.track(cr.name, name)
@@ -318,7 +318,7 @@ def _spans(job: Job, pods: Sequence[KeptPod], cr: str, node: str, stage: str) ->
 
 
 def _moments(pod: KeptPod) -> tuple[float, float | None]:
-    """Return when the pod's first container started and its last one finished. The end is None while it runs."""
+    """Return when the pod's first container started and its last container finished (None if it is still running)."""
     status = pod.status
     states = [each.state for each in (*status.init_container_statuses, *status.container_statuses)]
     began = [seconds(ran.started_at) for state in states if (ran := state.terminated or state.running) is not None]

@@ -77,7 +77,7 @@ class Lines:
         """Do nothing: there is nothing to close."""
 
     def began(self, timeline: Timeline) -> None:
-        """Store the timeline for the other callbacks."""
+        """Store the timeline when the simulation starts, because the other callbacks read it."""
         self._timeline = timeline
 
     def batch(self, batch: Batch) -> None:
@@ -115,7 +115,7 @@ class Lines:
             self._say(at, "further failures appear only in the summary")
 
     def applied(self, at: float, file: str) -> None:
-        """Print that a `--then` manifest was applied, and restart the progress count, since there may be new work."""
+        """Print that a `--then` manifest was applied. Reset the progress count, because nodes may have new work."""
         self._tenths.clear()
         self._say(at, f"applied {file}")
 
@@ -232,7 +232,8 @@ def _holding(timeline: Timeline) -> Iterable[Text]:
 def _by_compartment(timeline: Timeline, cr: str) -> dict[str, dict[str, int]]:
     """Count each compartment's nodes by status.
 
-    The number of nodes that are not in a batch yet comes from the NodeWright's status.
+    The timeline does not know a node's compartment until the node joins a batch. The remaining nodes are therefore
+    counted from the NodeWright's status.
     """
     found: dict[str, dict[str, int]] = {}
     published = timeline.compartments.get(cr, {})
@@ -349,7 +350,8 @@ def _batch_count(cr: CrOutcome) -> str:
 def _batch_lines(cr: CrOutcome) -> Iterable[str]:
     """Yield a line with the batch sizes of each compartment.
 
-    Yield nothing if there is only the default compartment and its batches, apart from the last, have the same size.
+    Yield nothing for a simple rollout, which has only the default compartment and batches of one size. The last batch
+    may differ.
     """
     together = dict(cr.refills.together)
     varied = len(set(cr.sizes.get(_DEFAULT, ())[:-1])) > 1  # a policy's default can have a strategy
@@ -378,7 +380,7 @@ def cost_lines(cr: CrOutcome) -> list[str]:
 
 
 def _listed(sizes: Sequence[int]) -> str:
-    """Format sizes as `1, 2, 4`. Three or more equal ones in a row become `10 x 1`."""
+    """Format batch sizes as `1, 2, 4`. Three or more repeats are shortened: ten batches of size 1 become `10 x 1`."""
     runs: list[tuple[int, int]] = []
     for size in sizes:
         if runs and runs[-1][1] == size:

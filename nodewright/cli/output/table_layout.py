@@ -18,7 +18,10 @@ _NARROWEST_SENTENCE: Final = 20
 
 
 def lay_out(head: Row, rows: Sequence[Row], *, width: int | None, headers: bool = True) -> Lines:
-    """Return the first layout that fits. Without a width, each row is one line."""
+    """Arrange the table to fit in `width` columns, trying more compact layouts until one fits.
+
+    If `width` is None, each row is printed on one line.
+    """
     shown = [head] if headers else []
     natural = [max(map(len, column)) for column in zip(*shown, *rows, strict=True)]
     if width is None or _total(natural, _GAP) <= width:

@@ -29,7 +29,7 @@ INTERVAL: Final = 1.0
 LONGEST_INTERVAL: Final = 10.0
 """The maximum number of seconds between retries while the connection is lost."""
 WINDOW: Final = 900.0
-"""The rate is averaged over this many seconds: long enough for several batches, short enough to follow a change."""
+"""The period, in seconds, over which the rate is averaged. It covers several batches, but still shows trends."""
 SHORTEST: Final = 60.0
 """The minimum number of seconds over which a rate is measured, because the nodes of a batch finish together."""
 BAR: Final = 30
@@ -43,12 +43,15 @@ class Pace:
     """Tracks the number of complete nodes over time, to estimate the rate and the time left."""
 
     samples: list[tuple[float, int]] = field(default_factory=list)
-    """The polls at which the number of complete nodes rose. Consecutive samples are about one batch apart."""
+    """The time and the number of complete nodes, for each poll at which that number rose (about once per batch)."""
     now: float = 0.0
     complete: int | None = None
 
     def add(self, now: float, complete: int) -> None:
-        """Record the number of complete nodes. Drop samples older than `WINDOW`, or all samples if the number fell."""
+        """Record a sample of the number of complete nodes.
+
+        Samples older than `WINDOW` are dropped. If the number has decreased, all previous samples are dropped.
+        """
         if self.complete is not None and complete < self.complete:
             self.samples.clear()
         elif self.complete is not None and complete > self.complete:
@@ -100,7 +103,7 @@ class View:
 
 
 async def show_with_page(session: Session, name: str | None) -> int:
-    """Watch as `show` does, and also serve the live report page until the command ends."""
+    """Show progress in the terminal, and also serve a live web page until the command ends."""
     from nodewright.cli.output import live_page, report
 
     if name is None:
@@ -152,7 +155,7 @@ async def _look(session: Session, name: str | None, *, again: bool) -> Sequence[
 
 
 class Screen:
-    """The output: redrawn in place on a terminal, and printed as lines elsewhere."""
+    """Shows the progress of rollouts. On a terminal it redraws in place; otherwise it prints a line for each change."""
 
     def __init__(self, session: Session, *, live: bool) -> None:
         self._session = session

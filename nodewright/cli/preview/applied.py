@@ -1,7 +1,8 @@
 """Predicts the spec that `kubectl apply` would store, for `plan` and `diff` (CLI-11).
 
-Applying a manifest removes only the fields that an earlier apply set. A field that another client set, such as the
-`uninstall.apply` of `package uninstall`, stays.
+If a manifest omits a field, `kubectl apply` removes the field only if a previous apply set it. A field that another
+client set is kept. For example, `package uninstall` sets `uninstall.apply`, and applying the manifest does not remove
+it.
 """
 
 import json
@@ -17,9 +18,9 @@ _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 async def as_applied(session: Session, document: Document) -> Document:
-    """Return the document with the live fields that applying it would keep, and print a note for each.
+    """Return the document as `kubectl apply` would store it, and print a note for each live field that is kept.
 
-    If the object has no record of an earlier apply, the document is assumed to replace its spec.
+    If the live object has no record of a previous apply, the document is assumed to replace the whole spec.
     """
     live = await live_object(session, document)
     earlier = None if live is None else _applied_earlier(live["metadata"])
@@ -34,7 +35,10 @@ async def as_applied(session: Session, document: Document) -> Document:
 
 
 def _applied_earlier(metadata: Mapping[str, Any]) -> list[Any] | None:
-    """Return the trees of the spec's fields that earlier applies set; None if there is no record of any."""
+    """Return the spec fields that previous runs of `kubectl apply` set, or None if the object records none.
+
+    The result has one nested mapping for each record in `managedFields` or the last-applied annotation.
+    """
     entries = [each for each in metadata.get("managedFields") or () if each.get("operation") == "Apply"]
     trees = [_names(spec) for each in entries if (spec := (each.get("fieldsV1") or {}).get("f:spec"))]
     try:
@@ -45,7 +49,7 @@ def _applied_earlier(metadata: Mapping[str, Any]) -> list[Any] | None:
 
 
 def _names(owned: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert a tree of `managedFields` to one with plain field names."""
+    """Strip the `f:` prefix from the field names in a `managedFields` tree, and drop all other keys."""
     return {key.removeprefix("f:"): _names(below) for key, below in owned.items() if key.startswith("f:")}
 
 

@@ -1,7 +1,7 @@
 """`diff -f FILE`: shows which stages would run on which nodes if the manifest were applied (CLI-11a).
 
-The engine plans one reconcile with the manifest in place. Each node's entries then show its packages' progress, and
-the remaining stages are those that would run. Nothing is written. For batches and their order, see `plan`.
+The manifest is applied to a local copy of the cluster, and the engine plans one reconcile. The planned node state shows
+which stages each package still has to run. Nothing is written. For batches and their order, see `plan`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -25,14 +25,17 @@ from nodewright.model.reason import Code
 from nodewright.words import shortened
 
 _LEFT_ALONE: Final = (Code.IGNORED, Code.TAINT, Code.MALFORMED)
-"""Nothing runs on these nodes until a user changes them (ROL-2, ROL-3, LIF-4)."""
+"""The reasons for which a node is skipped until a user changes the node (ROL-2, ROL-3, LIF-4)."""
 SHOWN: Final = 4
 _COLUMNS: Final = (Column("PACKAGE"), Column("FROM"), Column("TO"), Column("STAGES"), Column("NODES"), Column("NAMES"))
 
 
 @dataclass(slots=True)
 class Difference:
-    """The result for one NodeWright. `steps` maps each step to its nodes, and `held` describes the blocked work."""
+    """What applying a manifest would do for one NodeWright.
+
+    `steps` maps each package change to the nodes that it affects. `held` has messages about work that is blocked.
+    """
 
     name: str
     steps: dict[Step, list[str]] = field(default_factory=dict)

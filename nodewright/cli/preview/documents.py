@@ -52,9 +52,10 @@ def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document]
 
 
 async def admitted(session: Session, documents: Sequence[Document]) -> list[tuple[Document, Sight]] | None:
-    """Pair each NodeWright in the documents with the current cluster, to which the other documents are applied.
+    """Return each NodeWright document with its own local copy of the cluster.
 
-    If admission would reject one of them on this cluster, print why and return None.
+    All the other documents are already applied to that copy. If admission would reject any of the NodeWrights, print
+    why and return None.
     """
     found: list[tuple[Document, Sight]] = []
     refused = False
@@ -96,7 +97,10 @@ def _warn_of_maintenance(session: Session, sight: Sight, given: Sequence[Documen
 
 
 def _warn_of_stored_policy(session: Session, sight: Sight, document: Document, given: Sequence[Document]) -> None:
-    """Warn when the NodeWright names a policy of the cluster whose batches can be larger than its budget (SAF-4)."""
+    """Warn if the NodeWright's DeploymentPolicy allows batches that are larger than its budget (SAF-4).
+
+    This covers a policy that is read from the cluster. Policies in the files are checked separately.
+    """
     parsed = parse_nodewright(document.fields)
     name = None if isinstance(parsed, list) else parsed.spec.deployment_policy
     if not name or any(each.kind == keys.DEPLOYMENT_POLICY_KIND and each.name == name for each in given):

@@ -74,7 +74,10 @@ def spec_changes(document: Document, fields: Mapping[str, Any]) -> list[FieldCha
 
 
 async def live_object(session: Session, document: Document) -> dict[str, Any] | None:
-    """Read the document's object from the cluster; None if it does not exist or is not of a NodeWright kind."""
+    """Read the document's object from the cluster.
+
+    Return None if the object does not exist, or if the document is neither a NodeWright nor a policy.
+    """
     if document.kind not in _KINDS:
         return None
     try:

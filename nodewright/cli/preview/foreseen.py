@@ -17,7 +17,11 @@ from nodewright.model.times import rfc3339
 
 @dataclass(slots=True)
 class Foreseen:
-    """A planned rollout. `batches` maps compartment and batch to nodes, and `held` a node to its reason."""
+    """A rollout as `plan` predicts it.
+
+    `batches` maps (compartment, batch number) to the batch's nodes. `held` maps each node that cannot start to the
+    reason.
+    """
 
     name: str
     change: str
@@ -28,9 +32,9 @@ class Foreseen:
     batches: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     held: dict[str, str] = field(default_factory=dict)
     later: int = 0
-    """Nodes in batches that were not planned."""
+    """The number of nodes whose batches were not planned, because planning reached its limit."""
     waits: dict[str, Reason] = field(default_factory=dict)
-    """The nodes that wait for a window or the end of a freeze before their batch, with the first reason."""
+    """For each node that must wait for a maintenance window or the end of a freeze, the reason for its first wait."""
     health: str = ""
     approvals: list[int] = field(default_factory=list)
     """The batches after which the rollout would wait for an approval."""
@@ -38,7 +42,10 @@ class Foreseen:
     pacing: Pacing = Pacing.BATCHES
     pre_pulls: bool = False
     started: dict[str, int] = field(default_factory=dict)
-    """The planned reconcile that starts each node. With `Rolling`, one batch can span several."""
+    """For each node, the index of the planned reconcile that starts the node.
+
+    With `pacing: Rolling`, the nodes of one batch can start in different reconciles.
+    """
     together: frozenset[str] = frozenset()
     """The nodes that a MaintenancePolicy with `topology.together` selects."""
 
@@ -108,7 +115,10 @@ def planned_interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict
 
 
 def config_changes(before: CR | None, spec: NodeWrightSpec) -> dict[str, list[str]]:
-    """Return the changed keys of packages that keep their version. They wait until every node is complete (CHG-1)."""
+    """Return the changed configMap keys of each package whose version stays the same.
+
+    Such a change is not applied until every node has completed the package (CHG-1).
+    """
     changed: dict[str, list[str]] = {}
     for name, package in spec.packages.items():
         old = before.spec.packages.get(name) if before is not None and before.spec is not None else None

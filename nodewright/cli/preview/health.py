@@ -1,4 +1,4 @@
-"""Models health for `plan`, which assumes that every check passes and every approval is given."""
+"""Handles `spec.health` for `plan`, which assumes that every check passes and every approval is given."""
 
 from typing import Any
 
@@ -15,14 +15,17 @@ from nodewright.words import counted
 
 
 def passed(cr: CR, plan: Plan) -> dict[str, str]:
-    """Return the annotation of a node that has passed at the plan's revision."""
+    """Return the Node annotation that says that a node has passed its health checks for the planned revision."""
     if plan.health is None:
         return {}
     return {keys.health_key(cr.name): health.dump(NodeHealth(plan.health.revision, Phase.PASSED))}
 
 
 def approve(sight: Sight, cr: CR, plan: Plan, approvals: list[int]) -> bool:
-    """Grant the pending approval in the local stores and add its batch to `approvals`. Return False if none is due."""
+    """If the rollout is waiting for approval, approve it in the local copy of the cluster and return True.
+
+    The number of the approved batch is appended to `approvals`.
+    """
     record = plan.health
     if record is None or not record.approval or record.halted:
         return False

@@ -1,6 +1,7 @@
 """Applies hypothetical changes to the local copy of the cluster, for `plan` and `diff`. Nothing is sent to the cluster.
 
-`number` is the index of the planned reconcile. It keeps the resource versions increasing.
+Several functions take `number`, the index of the planned reconcile. They use it to give each changed object a higher
+resource version.
 """
 
 from collections.abc import Mapping
@@ -20,7 +21,7 @@ from nodewright.model.snapshot import CR
 from nodewright.operator.caches.informers import BY_CR_AND_NODE
 
 _LATER: Final = 10**15
-"""The base of the resource versions of hypothetical objects, above any real one."""
+"""The resource versions of locally changed objects start here, so that they are higher than any real version."""
 STORES: Final = {
     keys.NODEWRIGHT_KIND: "nodewrights",
     keys.DEPLOYMENT_POLICY_KIND: "policies",
@@ -30,7 +31,7 @@ STORES: Final = {
 
 
 def imagine(sight: Sight, document: Document) -> None:
-    """Apply the document to the local stores."""
+    """Apply the document to the local copy of the cluster."""
     store: Any = getattr(sight.stores, STORES[document.kind])
     held = store.get(document.name)
     metadata = dict(document.fields.get("metadata") or {})
@@ -48,10 +49,11 @@ def imagine(sight: Sight, document: Document) -> None:
 
 
 def complete_node(sight: Sight, cr: CR, name: str, its: Pick, number: int, more: Mapping[str, str]) -> None:
-    """Mark the node complete in the local stores: finish its packages and its pick, and remove its Jobs and cordon.
+    """Make the node complete in the local copy of the cluster.
 
-    The entries have no `run`, like those of older versions, so their configuration is not compared with what is mounted
-    (CON-10).
+    Its packages and its batch assignment are marked complete, and its Jobs and cordon are removed. The new entries have
+    no run ID, like entries that older operator versions wrote. The engine therefore does not check which configuration
+    they ran with (CON-10).
     """
     _forget_jobs(sight, cr, name)
     node: Any = sight.stores.nodes.get(name)
@@ -81,9 +83,10 @@ def complete_node(sight: Sight, cr: CR, name: str, its: Pick, number: int, more:
 
 
 def apply_config(sight: Sight, cr: CR, outcomes: Mapping[str, NodeOutcome], found: Foreseen, number: int) -> bool:
-    """Apply changed configuration locally: update ConfigMaps, drop old Jobs, send nodes back to `config` (CHG-2).
+    """Apply changed configMaps to the local copy of the cluster, and return whether any changed (CHG-2).
 
-    Nodes that are already planned are skipped, so that each is listed once. Returns whether a ConfigMap changed.
+    Each affected node has its Jobs removed and returns to the `config` stage. Nodes that are already in a planned batch
+    are skipped, so that the plan lists each node once.
     """
     assert cr.spec is not None
     version = str(_LATER + number + 1)
@@ -115,7 +118,10 @@ def apply_config(sight: Sight, cr: CR, outcomes: Mapping[str, NodeOutcome], foun
 
 
 def publish_status(sight: Sight, cr: CR, status: Mapping[str, Any], number: int) -> bool:
-    """Write the status to the local stores. Returns whether a field changed that the engine reads back (LIF-1)."""
+    """Store the NodeWright's status in the local copy of the cluster.
+
+    Returns True if the change affects the next reconcile, which reads some status fields as its input (LIF-1).
+    """
     store: Any = sight.stores.nodewrights
     held = store.get(cr.name)
     old = msgspec.json.decode(held.status)

@@ -1,4 +1,4 @@
-"""Derives each package's version change and remaining stages on each node from a plan, for `plan` and `diff`."""
+"""Computes how each package's version would change on each node, and which stages would run, for `plan` and `diff`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -15,7 +15,10 @@ from nodewright.model.outcome import NodeOutcome
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A package's version change on a node, and the stages that it runs. A version of None means not installed."""
+    """A package's version change on a node, and the stages that the change runs.
+
+    `before` or `after` is None if the package is not installed at that point.
+    """
 
     package: str
     before: str | None
@@ -24,7 +27,7 @@ class Step:
 
 
 def steps_of(cr: str, spec: NodeWrightSpec, outcomes: Mapping[str, NodeOutcome]) -> dict[Step, list[str]]:
-    """Return the steps in dependency order, each with the nodes that it applies to."""
+    """Return each package's `Step` in dependency order, with the nodes on which that `Step` would run."""
     found: dict[Step, list[str]] = {}
     for name in package_order(spec.packages):
         for node, outcome in sorted(outcomes.items()):

@@ -1,7 +1,8 @@
 """`plan -f FILE`: shows what applying a manifest would do, using the operator's engine and writing nothing (CLI-11).
 
-The engine plans a reconcile with the manifest in place. The nodes that it selects are assumed to succeed, and it plans
-again. This gives the same batches that the operator would form.
+The manifest is applied to a local copy of the cluster, and the engine plans a reconcile. The nodes that this reconcile
+starts are marked complete, and the engine plans the next reconcile. Repeating this gives the same batches that the
+operator would form.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,9 +25,9 @@ from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
 
 MOST_PASSES: Final = 1000
-"""The limit on reconciles. A rollout with more than about half as many batches is shown only in part."""
+"""The maximum number of reconciles to plan. A batch takes about two, and batches beyond the limit are not shown."""
 MOST_LOOKS: Final = 500_000
-"""The limit on reconciles times nodes, which takes about half a minute."""
+"""The maximum of (planned reconciles * nodes). Planning takes about half a minute to reach this limit."""
 _IN_TURN: Final = (Code.BATCH_FULL, Code.EVALUATION)
 
 
@@ -109,7 +110,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
 
 
 def _is_complete(cr: str, outcome: NodeOutcome) -> bool:
-    """Whether the node is complete, or has nothing left to run and only lacks the annotation that says so."""
+    """Whether the node is complete, or the planned reconcile marks it complete."""
     patch = outcome.plan.patch
     return "complete" in (outcome.status.value, patch and patch.annotations.get(keys.status_key(cr)))
 
@@ -120,7 +121,10 @@ def _together(sight: Sight) -> frozenset[str]:
 
 
 def _reach_opening(sight: Sight, outcomes: Mapping[str, NodeOutcome], found: Foreseen) -> bool:
-    """Move the clock to the next opening that a node waits for (WIN-11); return False if there is none."""
+    """Advance the plan's clock to the next time at which a window or freeze stops blocking a node (WIN-11).
+
+    Return False if there is no such time.
+    """
     waits = {name: why for name, each in sorted(outcomes.items()) if (why := each.reason) and why.until is not None}
     if all(name in found.waits and found.waits[name].until != why.until for name, why in waits.items()):
         return False  # also if these nodes have had an opening and did not start in it

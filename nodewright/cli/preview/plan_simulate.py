@@ -1,8 +1,8 @@
 """`plan -f FILE --simulate`: prints the plan, then simulates the rollout on a copy of the cluster (CLI-11, CLI-13).
 
-The copy has the nodes with their annotations, the workload pods and their PodDisruptionBudgets, the NodeWrights and
-policies that are not in the file, and every status, so that a rollout in progress continues. Nothing is written to the
-cluster. The simulation has its own event loop and clock, so it starts after the connection is closed.
+The copy has the nodes, the workload pods, the PodDisruptionBudgets, and the NodeWrights and policies that are not in
+the file. It includes annotations and statuses, so a rollout in progress continues in the simulation. Nothing is written
+to the cluster. The simulation has its own event loop and clock, so it starts after the connection is closed.
 """
 
 import json
@@ -108,9 +108,9 @@ def _text(kind: str, raws: Sequence[msgspec.Raw], **more: Sequence[msgspec.Raw])
 async def _others(
     session: Session, documents: Sequence[Document], statuses: dict[str, Mapping[str, Any]]
 ) -> list[Document]:
-    """Return the cluster's objects that are not in the file, as documents, and add each status to `statuses`.
+    """Return the cluster's NodeWrights and policies that are not in the file, as documents.
 
-    Objects that are in the file keep their live annotations.
+    Also add the status of every NodeWright to `statuses`, and copy the live annotations to the documents in the file.
     """
     given = {(document.kind, document.name): document for document in documents}
     found = []

@@ -17,7 +17,7 @@ _BATCHES: Final = (Column("COMPARTMENT"), Column("BATCH"), Column("NODES"), Colu
 
 
 class _Row(NamedTuple):
-    """A batch as it would run. `batch` is None for nodes that start whenever the budget has a free place."""
+    """One row of the table of batches. `batch` is None for nodes that start one by one, with `pacing: Rolling`."""
 
     compartment: str
     batch: int | None
@@ -54,11 +54,11 @@ def _show(printer: Printer, found: Foreseen) -> None:
         files = ", ".join(changed)
         line(f"  configMap of {name}: the change to {files} is applied after every node has completed the package")
     if found.pacing is Pacing.ROLLING and found.started.keys() - found.together:
-        line("  pacing is Rolling: without a strategy, the next node starts as soon as the budget has a free place")
+        line("  pacing is Rolling: without a strategy, the next node starts as soon as the budget allows")
     if found.pacing is Pacing.ROLLING and found.started.keys() & found.together:
         line("  pacing: Rolling does not apply under topology.together; status counts these batches as one")
     if found.pre_pulls:
-        line("  images are pulled to each node before it starts; this plan assumes that the pulls succeed")
+        line("  images are pulled before work starts on each node; this plan assumes that the pulls succeed")
     if found.health:
         line(f"  {found.health}")
     for batch in found.approvals:
@@ -83,7 +83,11 @@ def _show(printer: Printer, found: Foreseen) -> None:
 
 
 def _rows(found: Foreseen) -> Iterator[_Row]:
-    """Yield the batches as they would run. Status records a `Rolling` compartment as a single batch (WRK-1)."""
+    """Yield the rows of the table of batches.
+
+    With `pacing: Rolling`, the status records all nodes of a compartment as one batch. If those nodes start in groups
+    because of `topology.together`, each group gets its own row (WRK-1).
+    """
     added: Counter[str] = Counter()
     for (compartment, batch), nodes in found.batches.items():
         first = batch + added[compartment]

@@ -1,7 +1,7 @@
 """Runs the admission checks that need the cluster, for `plan` and `diff` (CLI-11, CLI-11a).
 
-The webhook's own handler runs on the state that was read. It finds missing policies, packages that cannot be removed
-yet, and warnings.
+The webhook's handler runs locally, on a copy of the cluster's state. It reports missing policies, packages that cannot
+be removed yet, and warnings.
 """
 
 from collections.abc import Mapping

@@ -33,7 +33,7 @@ def test_a_question_is_asked_and_no_is_an_answer(world: World) -> None:
     declined = world.run("pause demo", stdin="n\n")
     assert declined.code == 1
     assert "Pause NodeWright demo? [y/N]" in declined.err
-    assert "later NodeWrights on the same nodes wait" in declined.err
+    assert "NodeWrights that run after it on the same nodes wait" in declined.err
     silent = world.run("pause demo")
     assert (silent.code, "-y" in silent.err) == (1, True)
     assert world.writes == []

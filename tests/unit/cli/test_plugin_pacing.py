@@ -46,4 +46,4 @@ def test_plan_shows_how_a_rolling_rollout_would_run(world: World, together, head
     assert shown.startswith(f"demo (new): {headline}, 0 already complete\n")
     assert [line.split()[1:3] for line in shown.splitlines() if line.startswith("__default__")] == rows
     assert ("does not apply under topology.together" in shown) == together
-    assert ("as soon as the budget has a free place" in shown) != together
+    assert ("as soon as the budget allows" in shown) != together

@@ -221,4 +221,4 @@ def test_a_rerun_says_when_it_begins_at_an_earlier_stage(world):
     world.cr()
     world.node("gpu-0", nodeState_demo=state_text(entry(stage="upgrade", state="erroring")))
     shown = world.run("package rerun tuning --nodewright demo --node gpu-0 --stage config -y")
-    assert "upgrade of tuning|1.0.0 has not succeeded, so the rerun begins there" in shown.err
+    assert "upgrade of tuning|1.0.0 has not succeeded, so the rerun begins at upgrade" in shown.err
