@@ -143,7 +143,10 @@ class Engine:
         )
 
     def prepare(self, snapshot: Snapshot) -> bool:
-        """Warm the node cache without deciding anything; return True when it is full."""
+        """Evaluate some of the nodes in advance to fill the cache, without planning.
+
+        Return True once all are cached.
+        """
         cr = snapshot.cr
         return cr.spec is None or is_deleting(cr) or self._evaluate(snapshot, self._cache.nodes(snapshot, cr.spec))
 
@@ -152,16 +155,17 @@ class Engine:
         self._cache.forget(cr)
 
     def _evaluate(self, snapshot: Snapshot, cache: NodeCache) -> bool:
-        """Evaluate changed nodes up to the limit; return True when none is left."""
+        """Evaluate the changed nodes, up to the limit for one reconcile. Return True if no changed node remains."""
         if update_facts(cache, snapshot):
             return True
         self._turn(snapshot).on(cache.selected)  # reads each predecessor's node state, so it is spread out as well
         return False
 
     def _turn(self, snapshot: Snapshot, without: Collection[str] = ()) -> Turn:
-        """Return the `Turn`, which says where this NodeWright must wait for other NodeWrights.
+        """Return a `Turn`, which tells on which nodes this NodeWright must wait for NodeWrights that run before it.
 
-        `without` has the nodes that cannot be tainted. They are left out and block nothing (RTR-3).
+        `without` names the new nodes on which adding the runtime-required taint failed. These nodes are left out, so
+        that they block no other node (RTR-3).
         """
         if without:
             snapshot = replace(snapshot, nodes=[node for node in snapshot.nodes if node.metadata.name not in without])

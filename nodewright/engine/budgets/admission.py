@@ -1,4 +1,4 @@
-"""Fills the batches of one NodeWright with the nodes that its MaintenancePolicies admit (BUD-1, BUD-4 to BUD-10).
+"""Fills the batches of one NodeWright with nodes that the MaintenancePolicies allow to start (BUD-1, BUD-4 to BUD-10).
 
 A policy's free capacity is given out in three steps. First come the remaining nodes of a domain that has partly
 started, then nodes that resume their work, then nodes that have not started. Within each step, the NodeWrights are
@@ -37,9 +37,9 @@ _UNSETTLED: Final = Reason(
     Code.EVALUATION, "waiting for the operator to read or update a node that is ahead in the rollout order", NEXT_PASS
 )
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
-"""If one node waits with a reason code that starts like this, its whole `together` domain waits too.
+"""The prefixes of the reason codes that make a whole domain wait.
 
-See HOK-3, WRK-2 and WRK-6.
+With `topology.together`, all nodes of a domain wait if one of them waits for such a reason (HOK-3, WRK-2, WRK-6).
 """
 
 
@@ -60,9 +60,10 @@ class Budgets:
 
 
 class Admission:
-    """One attempt to fill the batches within the limits of the MaintenancePolicies.
+    """Selects nodes for a NodeWright's batches without exceeding the limits of the MaintenancePolicies.
 
-    `turns` maps each node that must wait to the reason, which comes from a constraint or from a policy's limit.
+    `turns` maps the name of each node that must wait to the reason. The reason comes from a constraint or from
+    a policy's limit.
     """
 
     def __init__(self, budgets: Budgets, common: Round, turns: Mapping[str, Reason]) -> None:
@@ -118,10 +119,10 @@ class Admission:
         self._explain(ordered, oversized, apart, batches, held)
 
     def settle(self, decided: Decided) -> Decided:
-        """Return `decided` with the results of admission added.
+        """Return `decided` with the results of the MaintenancePolicy checks added.
 
-        Each admitted node gets a `Claim` in its `Pick`. The result also lists the capacity that the NodeWright still
-        needs, and the limits that its nodes wait for.
+        Each node that may start gets a `Claim` in its `Pick`. The result also lists how many more nodes the NodeWright
+        wants to start, and the policy limits that keep these nodes waiting.
         """
         decisions, changed = decided.decisions, {}
         for name, claim in self._claims.items():
@@ -142,9 +143,10 @@ class Admission:
     # --- before the batches -------------------------------------------------------------------------------------------
 
     def _reserve_rest(self, in_flight: set[str]) -> Iterator[tuple[str, Claim | None]]:
-        """Reserve capacity for the remaining nodes of each `together` domain that has partly started (BUD-7).
+        """Reserve policy capacity for the rest of a domain that must start together but has only partly started.
 
-        Yield each node's name with its new `Claim`, or with None if a policy has no capacity for the node.
+        Yield each remaining node's name with its new `Claim`, or with None if a policy has no capacity for
+        the node (BUD-7).
         """
         self._serve_rivals(Precedence.REST_OF_DOMAIN)
         if self._common.hold is not None:
@@ -160,9 +162,10 @@ class Admission:
                 yield name, new_claim(self._ledger, name, claim.time, claim.group) if fits else None
 
     def _review(self) -> None:
-        """Check the nodes that are in progress without a `Claim` against their MaintenancePolicies.
+        """Apply the limits of the MaintenancePolicies to the nodes that are in progress without a `Claim`.
 
-        A node lacks a claim if the policy was created after the node started, or if its work became disruptive since.
+        A node lacks a claim if the policy was created after the node started, or if the node's work was not disruptive
+        when it started.
         """
         cr, scope = self._snapshot.cr, self._budgets.scope
         for node in sorted(self._unclaimed_in_progress(), key=PREFERENCE):
@@ -181,7 +184,11 @@ class Admission:
                 yield from (node for node in unclaimed if self._site(node) and not self._is_unread(node))
 
     def _serve_rivals(self, precedence: Precedence) -> None:
-        """Reserve capacity for the requests of other NodeWrights that are served before ours of this `precedence`."""
+        """Reserve policy capacity for the other NodeWrights that are ahead of this one.
+
+        A request is ahead if its precedence is higher than `precedence`, or if it is equal and the
+        NodeWright runs first.
+        """
         own = (precedence, sort_key(self._snapshot.cr))
         while self._rivals and self._rivals[0][0] < own:
             (_, (_, cr)), want = self._rivals.pop(0)
@@ -190,9 +197,9 @@ class Admission:
     # --- picking ------------------------------------------------------------------------------------------------------
 
     def _sort(self, batches: Mapping[str, Batch]) -> list[tuple[NodeFacts, Batch]]:
-        """Put the candidates into the `Queue`, except special cases, which are returned to be decided one by one.
+        """Put the ordinary candidates into the `Queue`, and return the special cases, each with its batch.
 
-        In the result, nodes whose last write failed come last.
+        The caller decides the special cases one by one. Among them, nodes whose last write failed come last.
         """
         budgets, facts = self._budgets, self._facts
         refused = frozenset().union(*(batch.refused for batch in batches.values()))
@@ -212,10 +219,10 @@ class Admission:
         return sorted(apart, key=lambda each: (each[0].name in late, each[0].preference))
 
     def _ordered(self) -> list[Waiting]:
-        """Return the waiting groups in the order in which they may start (BUD-5).
+        """Return the groups of waiting nodes in the order in which they may start (BUD-5).
 
         Domains that are being disrupted now come first, then domains that this rollout has started, then all others.
-        Ties go by domain name.
+        Ties are ordered by domain name.
         """
         return sorted(self._budgets.queue.groups, key=self._ranks().__getitem__)
 
@@ -232,7 +239,10 @@ class Admission:
     def _pick_groups(
         self, groups: Sequence[Waiting], batches: Mapping[str, Batch], held: Mapping[Place, Reason]
     ) -> None:
-        """Select nodes in order while batches and policies allow it. Ties between groups go by node preference."""
+        """Add the nodes of `groups` to the batches, in order, as far as the batches and the policies allow.
+
+        If two groups rank equally, the `preference` of their next nodes decides.
+        """
         if all(batch.shut is not None for batch in batches.values()):
             return
         heap = [(self._key(each, 0, batches), number, 0) for number, each in enumerate(groups)]
@@ -256,7 +266,10 @@ class Admission:
         return is_late, self._rank[each], each.names, first.preference
 
     def _pick_domain(self, each: Waiting, batches: Mapping[str, Batch], held: Mapping[Place, Reason]) -> bool:
-        """Select all nodes of a `together` domain, or none (BUD-6). Return False if no further group may start yet."""
+        """Select all nodes of a domain that must start together, or none of them (BUD-6).
+
+        Return False if the groups behind this domain in the queue must wait too.
+        """
         reason = _first(held, each.domains)
         if reason is not None and reason is not _UNSETTLED:
             return True
@@ -275,7 +288,7 @@ class Admission:
         return True
 
     def _pick_one(self, node: NodeFacts, batch: Batch, lane: Group | None = None) -> bool:
-        """Select the node if its batch and its policies allow it."""
+        """Add the node to `batch` if the batch and the MaintenancePolicies allow it. Return whether it was added."""
         if node.name in batch.picks or node.name in self._rest or batch.rejects([node]) is not None:
             return False
         site = self._site(node)
@@ -311,7 +324,7 @@ class Admission:
         return sorted(found, key=lambda each: each[0].preference)
 
     def _held_domains(self) -> dict[Place, Reason]:
-        """Return the `together` domains that cannot start because one node must wait, each with that node's reason."""
+        """Return the domains that must start together but have a node that must wait, each with that node's reason."""
         if not any(each.topology and each.topology.together for each in self._ledger.accounts.values()):
             return {}
         holds = {
@@ -338,7 +351,7 @@ class Admission:
         batches: Mapping[str, Batch],
         held: Mapping[Place, Reason],
     ) -> None:
-        """Record in each batch why its remaining candidates wait, and collect the capacity that they need."""
+        """Record in each batch why its unselected candidates wait, and note the policy capacity that they need."""
         wanted: dict[str, list[Group]] = {name: [] for name in batches}
         asking = {name for name, batch in batches.items() if batch.waits_only_for_its_nodes}
         for each in ordered:
@@ -366,7 +379,7 @@ class Admission:
                 self._wants.append(want)
 
     def _want(self, batch: Batch, groups: Sequence[Group]) -> Want | None:
-        """Return the policy capacity that the batch needs, either now or after its running nodes finish."""
+        """Return the batch's request for policy capacity: for nodes to start now, or after the running nodes finish."""
         if batch.places is None:
             return Want(Precedence.STARTS, tuple(groups), sys.maxsize)
         is_rolling = batch.shut is None and not batch.was_empty and batch.slots < batch.places
@@ -391,7 +404,7 @@ class Admission:
         return self._budgets.queue.site_of(self._budgets.scope, self._ledger, node)
 
     def _first_available(self, group: Group) -> str:
-        """Return the node whose reason to wait is shown for the whole group.
+        """Return the node that represents the group when the group's reason to wait is computed.
 
         This is the group's first available node, or its first node if all are unavailable.
         """
@@ -404,7 +417,10 @@ class Admission:
         return is_unsure and self._snapshot.objects.workload_pods(node.name) is None
 
     def _is_too_early(self, group: Group) -> bool:
-        """Whether the group must wait until every other NodeWright has reported the capacity it needs (BUD-8)."""
+        """Whether the group must wait because another NodeWright has not yet reported the policy capacity it needs.
+
+        That NodeWright might be ahead of this one (BUD-8).
+        """
         accounts = (self._ledger.accounts[need.policy] for need in group.needs)
         return self._is_early and any(each.topology is not None or each.limit is not None for each in accounts)
 
@@ -421,7 +437,7 @@ class Admission:
 
 
 def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]], Want]]:
-    """Return the other NodeWrights' requests for policy capacity, in the order in which they are served."""
+    """Return what the other NodeWrights request from the MaintenancePolicies, highest precedence first."""
     others = (cr for cr in snapshot.crs if cr.name != snapshot.cr.name and not is_held(cr))
     wants = [
         ((want.precedence, sort_key(cr)), want) for cr in others for want in snapshot.rivals.demands.get(cr.name, ())
@@ -430,7 +446,7 @@ def _rivals(snapshot: Snapshot) -> list[tuple[tuple[Precedence, tuple[int, str]]
 
 
 def _rejected(each: Waiting, batches: Mapping[str, Batch]) -> Reason | None:
-    """Return why some batch cannot accept its nodes of a `together` domain, or None if every batch can."""
+    """Return why the batches cannot accept a domain whose nodes must start together, or None if they can."""
     return next(filter(None, (batches[name].rejects(part, whole=True) for name, part in each.parts.items())), None)
 
 

@@ -37,9 +37,9 @@ def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
 
 
 def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
-    """Whether a node without a `Claim` may continue without a check of the policies' limits.
+    """Whether a node without a `Claim` may continue regardless of the limits of its MaintenancePolicies.
 
-    It may if it is already disrupted, or if it was selected for a batch before all its policies were created.
+    This is so if the node is already disrupted, or if none of its policies existed when it was selected for a batch.
     """
     if node.own_cordon or has_begun_disruption(scope, node):
         return True
@@ -48,7 +48,7 @@ def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
 
 
 def claimed_from_here_on(ledger: Ledger, snapshot: Snapshot) -> frozenset[str]:
-    """Return the nodes that have a `Claim` from this NodeWright, or from one that runs after it.
+    """Return the nodes that have a `Claim` from this NodeWright, or from a NodeWright that runs after this one.
 
     These nodes already count as unavailable, so they must not wait for a policy's capacity a second time.
     """
@@ -58,9 +58,10 @@ def claimed_from_here_on(ledger: Ledger, snapshot: Snapshot) -> frozenset[str]:
 
 
 def rest_of_domains(ledger: Ledger, cr: str, in_flight: Container[str]) -> Iterator[tuple[str, Claim]]:
-    """Yield the nodes that still need a `Claim` in `together` domains where only some nodes have received one.
+    """Yield the nodes that have no `Claim` yet although other nodes of their domain have one.
 
-    Each node's name comes with the claim of a node in the same domain that has already started.
+    This applies only to policies with `topology.together`. Each node's name comes with the claim of a node in the same
+    domain that has already started.
     """
     for account in ledger.accounts.values():
         if account.topology is None or not account.topology.together:

@@ -1,6 +1,6 @@
 """Tracks, for each MaintenancePolicy, the unavailable nodes and the domains being disrupted (BUD-2, BUD-3, BUD-5).
 
-The ledger is derived only from Node objects. `refresh` reads only the Nodes that changed.
+All of this is derived from Node objects alone. `Ledger.refresh` reads only the Nodes that changed.
 """
 
 from collections import Counter
@@ -49,13 +49,16 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_in_progress(self) -> bool:
-        """Whether a NodeWright that disrupts the node is still working on it, so the node should come back."""
+        """Whether a NodeWright that made the node unavailable is still working there, so the node should return."""
         shown = self.node.metadata.annotations
         return any(shown.get(keys.status_key(cr)) == Status.IN_PROGRESS for cr in self.claimants)
 
     @property
     def last_activity(self) -> float:
-        """When the node was last selected for a batch, got a `Claim`, or had a NodeWright condition change."""
+        """The time of the node's latest progress.
+
+        Progress is a selection for a batch, a new `Claim`, or a change to one of the operator's conditions on the node.
+        """
         picks = [self.picks[cr] for cr in self.claimants if cr in self.picks]
         times: list[str | None] = [each.time for each in picks]
         times += [each.claim.time for each in picks if each.claim]
@@ -115,7 +118,10 @@ class Account:
 
 
 class Ledger:
-    """One `Account` for each MaintenancePolicy. A `Claim` is ignored if its NodeWright no longer exists."""
+    """Counts the nodes of all MaintenancePolicies, with one `Account` for each policy.
+
+    A `Claim` on a node is ignored if the NodeWright that made the claim no longer exists.
+    """
 
     def __init__(self, settings: PlanSettings) -> None:
         self._settings = settings

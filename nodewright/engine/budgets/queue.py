@@ -1,6 +1,6 @@
-"""Groups and orders the nodes of one NodeWright that wait for their MaintenancePolicies (BUD-5, BUD-6).
+"""Groups and orders the nodes that wait until their MaintenancePolicies allow them to start (BUD-5, BUD-6).
 
-The groups are kept between reconciles, and only those whose nodes changed are built again.
+The groups are kept between reconciles. A group is rebuilt only if its nodes changed.
 """
 
 from bisect import insort
@@ -19,7 +19,7 @@ from nodewright.model.demand import Group, Need, Place, Site
 
 
 class Lane(NamedTuple):
-    """Identifies the nodes that share a compartment, their MaintenancePolicies and their domains.
+    """The key by which waiting nodes are grouped: their compartment, MaintenancePolicies and domains.
 
     `site` is empty for nodes that may start without the permission of any policy.
     """
@@ -29,7 +29,7 @@ class Lane(NamedTuple):
 
 
 class Waiting(msgspec.Struct, frozen=True, eq=False):
-    """A queued group, with the data needed to sort it and to add it to batches."""
+    """A group of nodes in the `Queue`, with the data needed to sort the group and to add its nodes to batches."""
 
     group: Group
     parts: Mapping[str, tuple[NodeFacts, ...]]
@@ -104,7 +104,11 @@ class Queue:
         self.groups = sorted(self._built.values(), key=lambda each: each.names)
 
     def _join(self, lanes: Iterable[Lane]) -> list[tuple[Lane, ...]]:
-        """Group the `Lane`s that must start together: they share a `together` domain, directly or indirectly."""
+        """Merge the `Lane`s whose nodes must start at the same time.
+
+        Two lanes are merged if they share a domain of a policy with `topology.together`, directly or
+        through other lanes.
+        """
         sets: list[list[Lane]] = []
         set_of: dict[Place, list[Lane]] = {}
         for lane in lanes:

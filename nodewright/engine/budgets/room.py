@@ -1,4 +1,7 @@
-"""Tracks the remaining capacity of each policy while one reconcile admits nodes (BUD-4, BUD-5, BUD-9, BUD-13)."""
+"""Tracks how many more nodes each MaintenancePolicy allows to start while one reconcile selects nodes.
+
+See BUD-4, BUD-5, BUD-9 and BUD-13.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable
@@ -22,10 +25,10 @@ def single(name: str, site: Site) -> Group:
 
 
 class Room:
-    """The capacity that each MaintenancePolicy has left during one reconcile.
+    """How many more nodes and domains each MaintenancePolicy allows to be disrupted during one reconcile.
 
-    It starts from the `Ledger`. It also counts the nodes whose `Claim` is not stored yet, and the capacity that is
-    reserved for other NodeWrights.
+    The counts start from the `Ledger`. They also include the nodes whose `Claim` is not stored yet, and the capacity
+    that is reserved for other NodeWrights.
     """
 
     def __init__(self, ledger: Ledger, pending: Iterable[str]) -> None:
@@ -35,7 +38,7 @@ class Room:
         self.open = {name: set(account.open) for name, account in ledger.accounts.items()}
         self.taken: set[str] = set()
         self.kept = Counter[str]()
-        """By policy, the number of nodes reserved for the first waiting `together` domain."""
+        """By policy, how many nodes are reserved for the first waiting domain that must start together."""
         self.ahead: defaultdict[str, set[str]] = defaultdict(set)
         """By policy, the other NodeWrights that use or reserve some of its capacity."""
         self.take(name for name in pending if name in ledger.entries)
@@ -80,9 +83,10 @@ class Room:
         return None
 
     def keep_for(self, group: Group) -> None:
-        """Reserve capacity for a `together` domain that has to wait, so that smaller groups cannot starve it.
+        """Reserve capacity for a waiting domain whose nodes must start together.
 
-        Only the first such domain gets a reservation, and only if it will fit once the nodes in progress finish.
+        Otherwise smaller groups could keep the domain waiting forever. Only the first such domain gets a reservation,
+        and only if the domain will fit once the nodes in progress finish.
         """
         if any(self.kept[need.policy] for need in group.needs):
             return

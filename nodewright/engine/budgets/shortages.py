@@ -67,6 +67,6 @@ def too_large(policy: str, domains: Iterable[str], limit: str) -> Shortage:
 
 
 def listed(names: Collection[str]) -> str:
-    """Join the first ten names in sorted order, and add the number of the others."""
+    """Join the first ten names in sorted order, followed by "and N more" if there are more."""
     more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
     return ", ".join(sorted(names)[:_NAMES_SHOWN]) + more

@@ -26,7 +26,7 @@ class Waits:
         return self._reasons[denial]
 
     def oversized(self, groups: Iterable[Waiting], batches: Mapping[str, Batch]) -> dict[Waiting, Reason]:
-        """Return the `together` domains that can never start because they exceed a limit (BUD-6)."""
+        """Return the groups that must start together but are too large for a limit, each with the reason (BUD-6)."""
         found = {}
         for each in groups:
             if each.group.together and (limit := self._exceeded(each, batches)) is not None:

@@ -22,12 +22,15 @@ class NodeConfigMaps:
         self.unclaimed: set[str] = set()
 
     def are_all_in(self, claimed: AbstractSet[str]) -> bool:
-        """Whether every ConfigMap is in `claimed`, the ConfigMap names of the selected nodes."""
+        """Whether every indexed ConfigMap belongs to a selected node. `claimed` has those nodes' ConfigMap names."""
         self.unclaimed = {name for name in self.unclaimed if name in self.names and name not in claimed}
         return not self.unclaimed
 
     def refresh(self, scope: Scope, snapshot: Snapshot, changes: Changes | None) -> AbstractSet[str]:
-        """Apply `changes`, or list all ConfigMaps if it is None. Return the names of those that have disappeared."""
+        """Update the index from `changes`, or from all ConfigMaps if `changes` is None.
+
+        Return the names of the ConfigMaps that have disappeared.
+        """
         if changes is not None:
             news = [c.metadata for c in changes.metadata if c.metadata.labels.get(keys.NODE_META_LABEL) == scope.name]
             if all(owner_uid(each) == scope.uid and each.name not in self.foreign.held for each in news):

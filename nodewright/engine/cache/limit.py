@@ -17,7 +17,7 @@ If nodes remain, the next reconcile follows immediately.
 
 
 def most_urgent(backlog: Collection[Rank], snapshot: Snapshot, limit: int) -> list[str]:
-    """Return the nodes of the backlog to plan now.
+    """Return the names of the nodes in `backlog` that this reconcile should plan.
 
     Queued writes take memory and go stale. Nodes that only need a new status therefore wait while this NodeWright has
     too many writes in flight. The threshold is `limit` divided by the number of NodeWrights, but at least an eighth of
@@ -30,7 +30,7 @@ def most_urgent(backlog: Collection[Rank], snapshot: Snapshot, limit: int) -> li
 
 
 def portion(plans: Collection[NodePlan], snapshot: Snapshot, limit: int) -> tuple[tuple[NodePlan, ...], bool]:
-    """Return the plans to carry out now, and whether more can follow immediately.
+    """Return at most `limit` node plans to apply now, and whether more plans are ready to follow immediately.
 
     Nodes whose last write was rejected come last (LIF-4).
     """

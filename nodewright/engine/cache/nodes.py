@@ -1,6 +1,7 @@
-"""Caches the facts of one NodeWright's nodes until the Node, its Jobs or its pods change.
+"""Caches the `NodeFacts` of each node of one NodeWright until the Node, its Jobs or its pods change.
 
-`refresh` finds the stale nodes. The caller evaluates those that `stale` yields and stores the results.
+`refresh` finds the nodes whose cached facts are stale. The caller then evaluates each node that `stale` yields, and
+stores the result.
 """
 
 from collections import Counter
@@ -24,7 +25,7 @@ from nodewright.model.snapshot import Snapshot
 
 
 class NodeRecord(msgspec.Struct, eq=False, gc=False):
-    """One node and the inputs of its facts."""
+    """A cache entry for one node: the Node, its Jobs and its pods, from which its `NodeFacts` are computed."""
 
     node: Node
     label: str
@@ -36,13 +37,13 @@ class NodeRecord(msgspec.Struct, eq=False, gc=False):
     foreign: Mapping[str, Reason] | None = None
     """The reasons that block the node's packages if its metadata ConfigMap has another owner (CHG-13)."""
     facts: NodeFacts | None = None
-    """The node's last facts in this generation of the NodeWright, which make the next evaluation cheaper."""
+    """The facts last computed for the current spec. The next evaluation reuses parts of them."""
     carries: bool = False
     """The node is not selected, but still has annotations, labels or conditions of the NodeWright."""
 
 
 class NodeCache:
-    """The cached facts of one NodeWright's nodes. They match the snapshot only while `is_current` is true."""
+    """The cached `NodeFacts` of one NodeWright's nodes. The facts are up to date only while `is_current` is true."""
 
     def __init__(self, scope: Scope, limit: int) -> None:
         self.scope = scope
@@ -86,11 +87,14 @@ class NodeCache:
 
     @property
     def is_current(self) -> bool:
-        """Whether no node is stale."""
+        """Whether the cached facts of every node are up to date."""
         return not self._stale
 
     def refresh(self, snapshot: Snapshot) -> None:
-        """Begin a reconcile: mark the nodes that changed as stale. Without a journal, every node is compared."""
+        """Begin a reconcile by marking the nodes that changed as stale.
+
+        If the snapshot has no `Journal` of changes, compare every node with its cached version.
+        """
         if self.is_current:
             self._evaluated = 0
         # The limit doubles with each fleet's worth of evaluations, so that constant change cannot prevent a decision.
@@ -130,7 +134,10 @@ class NodeCache:
                 self.records[name].facts = None
 
     def stale(self) -> Iterator[NodeRecord]:
-        """The stale nodes, up to this reconcile's limit. Call `select` or `unselect` for each."""
+        """Yield the nodes that must be evaluated again, up to the limit for one reconcile.
+
+        The caller must call `select` or `unselect` for each node.
+        """
         for name, record in list(self._stale.items()):
             if self._allowed <= 0:
                 return
@@ -156,7 +163,7 @@ class NodeCache:
             self.highest_rollout = max(self.highest_rollout, facts.pick.rollout)
 
     def unselect(self, record: NodeRecord, *, carries: bool) -> None:
-        """Store that a node is not selected."""
+        """Record that the NodeWright does not select this node."""
         name = record.node.metadata.name
         self.unselected[name], record.carries, record.facts = record, carries, None
         if name not in self.selected:

@@ -1,6 +1,7 @@
-"""Caches each node's last `NodeOutcome` until its facts, `Decision` or `Gate` change, or its deadline passes.
+"""Caches the `NodeOutcome` that was last planned for each node.
 
-`expire` returns the nodes whose outcome may be out of date. The caller stores a new outcome for each with `put`.
+An outcome is valid until the node's `NodeFacts`, `Decision` or `Gate` change, or until its deadline passes. `expire`
+returns the nodes whose outcome may be out of date. The caller stores a new outcome for each with `put`.
 """
 
 from collections.abc import Collection, Mapping
@@ -39,7 +40,7 @@ class Inputs(msgspec.Struct, frozen=True, gc=False):
 
 
 class OutcomeCache:
-    """The outcomes of one NodeWright's selected nodes."""
+    """The cached `NodeOutcome` of each node that one NodeWright selects."""
 
     def __init__(self) -> None:
         self.current = NodeOutcomes()
@@ -47,7 +48,7 @@ class OutcomeCache:
         """The last full plan of each node. A node in the backlog has a provisional outcome in `current`."""
         self.backlog: dict[str, Rank] = {}
         self.deferred: set[str] = set()
-        """The nodes for which the next reconcile should follow immediately."""
+        """The nodes whose planning was postponed. While there are any, the next reconcile follows immediately."""
         self.deadlines: dict[str, float] = {}
         self.drains: set[str] = set()
         self.renewed: set[str] = set()
@@ -98,7 +99,7 @@ class OutcomeCache:
         return sorted(expired)
 
     def put(self, facts: NodeFacts, decision: Decision, outcome: NodeOutcome, *, lasts: bool) -> None:
-        """Store the new outcome of an expired node.
+        """Store a node's new outcome in place of the expired one.
 
         If `lasts` is false, the outcome is valid only for this reconcile.
         """
@@ -114,7 +115,7 @@ class OutcomeCache:
             self.drains.add(name)
 
     def reset(self, name: str) -> None:
-        """Expire one node. Its outcome stays in `current` until the next `put`."""
+        """Mark one node's outcome as out of date. The outcome stays in `current` until the next `put`."""
         self.renewed.add(name)
         self.backlog.pop(name, None)
         self._lasting.pop(name, None)
@@ -129,7 +130,7 @@ class OutcomeCache:
         del self._decided[name]
 
     def _follow_decisions(self, decisions: Decisions, expired: AbstractSet[str]) -> list[str]:
-        """Return the nodes whose decision changed, other than those that have already `expired`.
+        """Return the nodes whose `Decision` changed, leaving out the nodes in `expired`.
 
         When a batch begins or ends, thousands of nodes keep waiting, but for a new reason. These nodes are not
         returned: their reason is updated in place.

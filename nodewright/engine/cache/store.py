@@ -17,7 +17,10 @@ T = TypeVar("T")
 
 
 class NodeMemo(Generic[T]):
-    """Memoizes a function of a NodeWright, a node and one more input, and compares all three by identity."""
+    """Caches the results of a function whose arguments are a NodeWright, a Node and one other object.
+
+    A result is reused while the NodeWright's spec, the Node and the other object are the identical objects.
+    """
 
     def __init__(self) -> None:
         self._results: defaultdict[str, dict[str, tuple[object, object, Node, str, T]]] = defaultdict(dict)
@@ -34,14 +37,14 @@ class NodeMemo(Generic[T]):
         return kept[4]
 
     def forget(self, cr: str) -> None:
-        """Drop the results of a NodeWright."""
+        """Drop the cached results for the NodeWright named `cr`."""
         self._results.pop(cr, None)
 
     def prune(self, snapshot: Snapshot) -> None:
-        """Drop the results for deleted NodeWrights and nodes.
+        """Drop the cached results for deleted NodeWrights and nodes.
 
-        This runs only when the cache has more results than there are pairs of an existing NodeWright and an existing
-        node.
+        To save time, do nothing until the number of results exceeds the number of NodeWrights times the
+        number of nodes.
         """
         if len(self) <= len(snapshot.crs) * len(snapshot.nodes):
             return

@@ -39,7 +39,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     busy_nodes.await_pods,
     hooks.hold,
 ]
-"""The constraints in the order in which they run. A node that several of them block shows the first one's reason."""
+"""The constraints, in the order in which they run. If several block a node, the node shows the reason of the first."""
 
 
 def apply_constraints(situation: Situation) -> Holds:

@@ -41,7 +41,10 @@ def with_shortages(holds: Holds, shortages: Sequence[Shortage], cr: CR, now: flo
 
 
 def _waits_since(cr: CR, now: float) -> float:
-    """Return when the NodeWright began to wait for a budget. Only the time since then counts towards `Stalled`."""
+    """Return when the NodeWright began to wait for a MaintenancePolicy's budget.
+
+    The timer for the `Stalled` condition starts no earlier than this time.
+    """
     published = cr.published.get("conditions")
     for each in published if isinstance(published, Sequence) else ():
         if isinstance(each, dict) and (each.get("type"), each.get("status")) == ("Waiting", "True"):

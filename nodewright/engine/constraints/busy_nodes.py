@@ -24,9 +24,9 @@ MOST_WATCHED: Final = 50
 """The maximum number of deferred nodes whose pods are watched. The pods of the others are only listed."""
 _SHOWN: Final = 10
 _READ_AHEAD: Final = 4
-"""For every this many deferred nodes, list the pods of one extra candidate in advance.
+"""List the pods of one extra node in advance for every `_READ_AHEAD` deferred nodes.
 
-Otherwise a cluster with many busy nodes would be searched one node at a time.
+Otherwise, if many nodes run protected pods, the search for a node without any would go one node at a time.
 """
 _LISTING: Final = Reason(Code.EVALUATION, "waiting for the pod lists of the next nodes", "the pods are listed")
 
@@ -44,7 +44,10 @@ class _Found:
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Defer the nodes that run protected pods. A node leaves its batch if it got such a pod just before its cordon."""
+    """Make the nodes that run protected pods wait, so that other nodes go first.
+
+    If a protected pod arrives on a node after its selection but before its disruptive work, the node leaves its batch.
+    """
     spec = situation.scope.spec
     if not defers(spec) or situation.holds.stopped:
         return None
@@ -69,7 +72,10 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def await_pods(situation: Situation) -> Hold | None:
-    """Start no node until the pods of all candidates are known, so that the batch is selected as a whole."""
+    """Keep all nodes from starting until the pods of every candidate for the batch are listed.
+
+    This way, all nodes of the batch are selected in the same reconcile.
+    """
     scope, holds = situation.scope, situation.holds
     if not defers(scope.spec) or holds.everywhere is not None:
         return None
@@ -126,7 +132,7 @@ def _look_at(situation: Situation, node: NodeFacts, found: _Found) -> None:
 
 
 def _can_be_deferred(situation: Situation, node: NodeFacts) -> bool:
-    """Whether the node has disruptive work that could start and has not begun."""
+    """Whether the node still has disruptive work to do, and none of that work has begun."""
     if node.outcome is not None or node.ignored:
         return False
     return is_disruptive(situation.scope, node) and not has_begun_disruption(situation.scope, node)
@@ -145,7 +151,7 @@ def _protected(situation: Situation, node: str) -> Sequence[str] | None:
 
 
 def _further(situation: Situation) -> list[NodeFacts]:
-    """Return the nodes that are likely to be the next candidates."""
+    """Return some of the nodes that are next in the rollout order, so that their pods can be listed in advance."""
     count, held = len(situation.holds.deferrals.listed) // _READ_AHEAD, situation.holds.nodes
     waiting = (node for node in situation.facts.values() if node.startable and node.name not in held)
     return heapq.nsmallest(count, (node for node in waiting if not is_at_work(node)), key=PREFERENCE)

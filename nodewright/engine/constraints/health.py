@@ -26,7 +26,10 @@ _DOING: Final = {
 
 
 def hold(situation: Situation) -> Hold | None:
-    """During a halt or before an approval, keep further nodes from starting. Also report the health checks."""
+    """Keep more nodes from starting while the rollout is halted or needs an approval.
+
+    The result also has the conditions that report the nodes' health checks.
+    """
     review = situation.health
     if review is None:
         return None
@@ -105,7 +108,7 @@ def _approval(situation: Situation, review: Review) -> Reason:
 
 
 def _under_check(situation: Situation) -> Iterator[HoldCondition]:
-    """Yield up to three `Waiting` conditions: for nodes being verified, soaking, and lacking a check result."""
+    """Yield a `Waiting` condition for each of three groups of nodes: verifying, soaking, and without a check result."""
     groups = defaultdict[Code, list[str]](list)
     for name, node in situation.facts.items():
         if node.awaits_health and node.health is not None and node.health.is_checked:

@@ -1,6 +1,6 @@
 """Keeps a node out of a batch until the `BeforeBatch` and `BeforeNode` hooks allow it (HOK-3, HOK-5, HOK-7).
 
-`hold` is the last constraint, so hooks are called only for nodes that would otherwise start now.
+This constraint runs last, so hooks are called only for nodes that would otherwise start now.
 """
 
 from collections import defaultdict
@@ -33,9 +33,9 @@ class _Refusal(NamedTuple):
 
 
 def hold_refused(situation: Situation) -> Hold | None:
-    """Block the nodes whose `BeforeNode` hook has denied them or failed.
+    """Block each node for which a `BeforeNode` hook has denied the request or failed.
 
-    This runs early, so that the constraints after it, such as image pulls, prepare other nodes instead.
+    This constraint runs before the one for image pulls, so that images are pulled on the nodes that can start instead.
     """
     asking = _begin(situation)
     return None if asking is None else Hold(nodes=asking.held)
@@ -80,7 +80,7 @@ class _Asking:
         self._repeated: list[HookCall] = []
 
     def keep_refusals(self) -> None:
-        """Block the nodes whose `BeforeNode` hook has denied them or failed, and repeat those hook calls."""
+        """Block each node for which a `BeforeNode` hook has denied the request or failed, and call that hook again."""
         situation = self._situation
         refusals = (
             (call, reply)
@@ -132,7 +132,7 @@ class _Asking:
             self.held = dict.fromkeys(waiting, _PENDING) | self.held
 
     def _call(self, when: When, node: str, pick: Pick) -> list[tuple[HookCall, HookReply | None]]:
-        """Request a call to each hook of one kind. Return each call with its latest response, or None."""
+        """Request a call to each hook that runs at `when`. Return each call with its latest response, if it has one."""
         occasion = "" if node else f"{pick.rollout}/{pick.compartment}/{pick.batch}"
         revision = self._situation.revision
         hooks = (hook for hook in self._hooks if hook.when is when)

@@ -22,9 +22,9 @@ from nodewright.model.snapshot import Snapshot
 class HoldCondition(NamedTuple):
     """A NodeWright condition that is True while a constraint blocks nodes. New constraints should use `Waiting`.
 
-    The reason of a `Waiting` condition is a `Code`. Of several `Waiting` conditions, only the one whose code the most
-    nodes show is published. A code that no node shows is never published. For other types, such as `Stalled`, the first
-    constraint's condition is published.
+    The reason of a `Waiting` condition is a `Code`. If there are several `Waiting` conditions, the status shows the one
+    whose code applies to the most nodes. A code that applies to no node is never shown. For other types, such as
+    `Stalled`, the status shows the condition of the constraint that ran first.
     """
 
     type: str
@@ -53,7 +53,7 @@ class Hold:
     List these nodes in `nodes` too, and set `stops_work`.
     """
     parked: AbstractSet[str] = frozenset()
-    """Blocked nodes that stay in their batch. Their `Pick` has `parked` set until they continue."""
+    """The blocked nodes that stay in their batch. Each has `parked` set in its `Pick` until it continues."""
     pulls: Pulls | None = None
     calls: frozenset[HookCall] = frozenset()
     deferrals: Deferrals = field(default_factory=Deferrals)
@@ -104,7 +104,11 @@ class Holds:
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """The input of a constraint. `facts` has the selected nodes; `scope.deleting` is set during uninstalls."""
+    """The input of a constraint.
+
+    `facts` describes each node that the NodeWright selects. Constraints also run while the NodeWright is being deleted
+    and uninstalls its packages. `scope.deleting` is then true.
+    """
 
     scope: Scope
     snapshot: Snapshot
@@ -124,10 +128,13 @@ class Situation:
     health: Review | None = None
     """None without `spec.health`, and during a deletion."""
     form: Callable[[Holds], Decided] | None = None
-    """Previews the batches for given `Holds`, if a constraint needs more than `candidates`. None in a deletion."""
+    """Computes the batches that would result from given `Holds`. None during a deletion.
+
+    Use this in a constraint that needs more detail than `candidates` gives.
+    """
 
     def candidates(self) -> Sequence[NodeFacts]:
-        """Return the nodes that start now unless this constraint or a later one blocks them, in starting order.
+        """Return the nodes that will start now, in order, unless this constraint or a later one blocks them.
 
         If a constraint blocks a candidate, the batch takes another node instead. To let only certain nodes start, a
         constraint must therefore block all other nodes.
@@ -139,7 +146,7 @@ Constraint = Callable[[Situation], Hold | None]
 
 
 def is_at_work(node: NodeFacts) -> bool:
-    """Whether the node is in progress already, as opposed to starting or resuming after a failure (ROL-10a)."""
+    """Whether the node is already in progress. False if it has yet to start, or to resume after a failure (ROL-10a)."""
     if node.pick is not None and node.is_member:
         return not (node.pick.outcome or node.set_aside)
     return node.unfinished or node.own_cordon

@@ -7,7 +7,10 @@ from nodewright.model.reason import Code
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Keep every node from starting. A NodeWright that mirrors a Skyhook also stops its nodes in progress."""
+    """Keep every node from starting while the legacy operator is active.
+
+    If the NodeWright is the copy of a Skyhook, its nodes in progress also start no further stage.
+    """
     migration = situation.snapshot.gate
     reason = migration.held
     if reason is None or situation.scope.deleting:

@@ -5,5 +5,5 @@ from nodewright.engine.disruption.gate import held_from_picks
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Keep a node out of the batch if it could only wait there while using up the budget."""
+    """Keep a node out of the batch while another Job blocks its stages, so that the node does not waste budget."""
     return None if situation.scope.deleting else Hold(nodes=held_from_picks(situation.facts, situation.gates))

@@ -14,7 +14,7 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def reason_of(cr: CR) -> Reason | None:
-    """Return the reason if the NodeWright is paused or disabled, otherwise None."""
+    """Return a `Reason` that says that the NodeWright is paused or disabled, or None if it is neither."""
     if is_disabled(cr):
         code, annotation, verb = Code.DISABLED, keys.DISABLE, "enable"
     elif is_paused(cr):

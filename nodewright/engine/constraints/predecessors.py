@@ -4,9 +4,10 @@ from nodewright.engine.constraints.interface import Hold, Situation
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Block the nodes on which a NodeWright that runs first is not complete.
+    """Block each node until the NodeWrights that run before this one are complete on that node.
 
-    If that NodeWright has `sequencing: all`, block every node until it is complete everywhere.
+    If one of these NodeWrights has `sequencing: all`, block every node until that NodeWright is complete on
+    all its nodes.
     """
     turn = situation.turn
     if turn is None:

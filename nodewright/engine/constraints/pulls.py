@@ -45,13 +45,16 @@ def hold(situation: Situation) -> Hold | None:
 def _needs_pull(situation: Situation, node: NodeFacts) -> bool:
     """Whether the node must pull its images before it starts.
 
-    A node that is cordoned, in progress or new (SAF-3a) need not, because pulling first would save no downtime.
+    False for a node that is cordoned, in progress or new (SAF-3a), because pulling first would save no downtime.
     """
     return node.outcome is None and not (node.own_cordon or is_at_work(node) or node.name in situation.new)
 
 
 def _gathers_until(situation: Situation, pulls: Mapping[str, Pull], due: Sequence[NodeFacts]) -> float | None:
-    """Return the time until which nodes that have their images wait for the rest of their batch, or None."""
+    """Return until when the nodes that have pulled their images wait for the pulls of the rest of their batch.
+
+    Return None if they need not wait.
+    """
     spec, now = situation.scope.spec, situation.now
     has_budget = spec.interruption_budget is not None and spec.interruption_budget.is_set
     if not spec.deployment_policy and (spec.pacing is Pacing.ROLLING or not has_budget):

@@ -1,4 +1,7 @@
-"""Starts no node while `kubectl nodewright reset` is updating nodes, so that the first batch is full (SAF-17)."""
+"""Starts no node while `kubectl nodewright reset` is updating nodes (SAF-17).
+
+Otherwise the first batch would contain only the few nodes that the command has reset so far.
+"""
 
 from nodewright.api import keys
 from nodewright.engine.constraints.interface import Hold, Situation

@@ -28,7 +28,7 @@ _REASONS_SHOWN = 5
 
 
 class _Closure(NamedTuple):
-    """Why the windows or freezes of a set of policies let no node start now."""
+    """Why a node may not start now: a maintenance window is closed or about to close, or a freeze is active."""
 
     reason: Reason
     is_closed: bool
@@ -68,7 +68,10 @@ def hold(situation: Situation) -> Hold | None:
 
 
 def urgent_until(cr: CR, now: float) -> float | None:
-    """Return the time until which the NodeWright's urgent annotation overrides windows and freezes, or None (WIN-6)."""
+    """Return when the NodeWright's `urgent-until` annotation expires, or None if it is not in effect.
+
+    Until that time, the NodeWright ignores maintenance windows and freezes (WIN-6).
+    """
     until = parse_instant(cr.meta.annotations.get(keys.URGENT_UNTIL, ""))
     return until if until is not None and now < until else None
 
@@ -107,12 +110,15 @@ class _Held:
 
 
 def _knows_protected_pods(situation: Situation) -> bool:
-    """Whether the protected pods are already known. With `honorPodAnnotation`, each node's pods must be listed."""
+    """Whether all protected pods are known without listing the pods of each node.
+
+    Always False with `honorPodAnnotation`, because annotated pods are found only by such a list.
+    """
     return not situation.scope.spec.workloads.honor_pod_annotation and situation.snapshot.protected_pods() is not None
 
 
 def _continues(situation: Situation, node: NodeFacts) -> bool:
-    """Whether a partly changed node may resume outside a window (WIN-3).
+    """Whether a node whose disruptive work has begun may resume outside a maintenance window (WIN-3).
 
     A failed node must wait for a window if its retry includes disruptive work.
     """

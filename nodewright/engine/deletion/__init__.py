@@ -1,1 +1,1 @@
-"""Plans the removal of a NodeWright from a deselected node or from the cluster (ROL-1, CHG-11, CHG-12)."""
+"""Plans the cleanup when a NodeWright is deleted or no longer selects a node (ROL-1, CHG-11, CHG-12)."""

@@ -70,9 +70,9 @@ def find_causes(
 
 
 def without_spec(cr: CR, pending: list[Node], other: Blocked | None) -> Blocked:
-    """Report that the uninstalls cannot run because the spec is unreadable. Append the message of `other`, if any.
+    """Report that a deletion's uninstalls cannot run because the NodeWright's spec is unreadable.
 
-    A partial spec is never used to start an uninstall.
+    An uninstall never starts from a spec that is only partly readable. The message of `other`, if given, is appended.
     """
     where = first_names([node.name for node in pending], "node")
     text = f"uninstalls are pending on {where}, and the spec cannot be read ({fault_texts(cr.faults)})"
@@ -99,7 +99,10 @@ def pending_causes(
     mode: Mode,
     other: Blocked | None,
 ) -> Blocked | None:
-    """Return what blocks a deletion's uninstalls, plus the causes of `other`; None if nothing does (CHG-12)."""
+    """Return what blocks the uninstalls of a NodeWright that is being deleted, or None (CHG-12).
+
+    `other` has the causes that the caller has already found. They are included in the result.
+    """
     own = NodeKeys.of(cr.name)
     found: list[Blocked] = []
     malformed = [
@@ -146,12 +149,15 @@ def _switched_off(cr: CR) -> str:
 
 
 def _tries_again(facts: NodeFacts, outcome: NodeOutcome | None) -> bool:
-    """Whether the plan retries a Job that could not be created."""
+    """Whether the node's plan creates a Job whose previous creation failed."""
     return outcome is not None and any(facts.is_tried_again(create) for create in outcome.plan.creates)
 
 
 def _causes(node: Node, facts: NodeFacts | None, outcome: NodeOutcome | None, drain: Drain | None) -> Iterable[str]:
-    """Return why the node is stuck, which of its other packages failed permanently, and what blocks its drain."""
+    """Return messages that say why the node's uninstall is stuck.
+
+    They also cover any other package that failed permanently on the node, and anything that blocks the node's drain.
+    """
     reason = outcome.reason if outcome is not None else None
     if reason is not None and reason.code in _HOLDS:
         others = [p.reason for p in (facts.packages if facts is not None else ())]
@@ -176,7 +182,7 @@ def shows_blocked(cr: CR) -> bool:
 
 
 def tell_blocked(cr: CR, blocked: Blocked | None, reported: Reported, active: dict[Key, Event]) -> None:
-    """If the deletion is blocked, add its Warning to the `active` events."""
+    """If the deletion is blocked, add a `DeletionBlocked` Warning event to `active`."""
     if blocked is None:
         return
     key = (CONDITION, "", "")
@@ -206,7 +212,7 @@ def draft(cr: CR, blocked: Blocked | None, now: float) -> StatusDraft | None:
 
 
 def _ready(cr: CR) -> list[Wanted]:
-    """Return `Ready` as it was published, since installs are not evaluated during a deletion."""
+    """Return the `Ready` condition unchanged from the current status. A deletion does not recompute it."""
     ready = _published(cr, "Ready")
     if not ready:
         return []

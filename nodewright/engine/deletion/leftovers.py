@@ -30,11 +30,12 @@ from nodewright.model.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class Leavers:
-    """The cleanup of the nodes that the NodeWright no longer selects (JOB-15a).
+    """The planned cleanup of the nodes that the NodeWright no longer selects (JOB-15a).
 
     `slots` counts, by compartment, the deselected nodes that still count against the budget.
 
-    `awaits_status` is True while a node's cleanup waits for the NodeWright's status to record the node's order number.
+    `awaits_status` is True while a node's cleanup waits for the status to record the node's position in
+    the rollout order.
     """
 
     plans: list[NodePlan]
@@ -52,7 +53,10 @@ class Leavers:
 
 
 def leaving_picks(cache: NodeCache) -> list[Pick]:
-    """Return each `Pick` that is still on a deselected node, so that its order number is not reused (ROL-14)."""
+    """Return the `Pick` of each deselected node that still has one.
+
+    The caller needs them so that it gives no other node the same position in the rollout order (ROL-14).
+    """
     return [
         pick
         for record in cache.unselected.values()
@@ -87,10 +91,10 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
     """Plan the cleanup of deselected nodes (ROL-1, JOB-3).
 
     A node needs cleanup if it still has the NodeWright's labels or annotations, an unfinished Job, or a Job whose
-    result is not recorded.
+    result is not yet in the node state.
 
-    A node keeps its `Pick` until the NodeWright's status has recorded the order number. Until then, the pick may be the
-    only record of that number (ROL-14).
+    A node keeps its `Pick` until the NodeWright's status has recorded the node's position in the rollout order. Until
+    then, the `Pick` may be the only record of that position (ROL-14).
     """
     plans: list[NodePlan] = []
     stage_warnings: list[StageWarning] = []
@@ -119,7 +123,7 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
 
 
 def _tells(pick: Pick | None, published: Mapping[str, Any]) -> bool:
-    """Whether the NodeWright's status has yet to record the order number of this `Pick`."""
+    """Whether this `Pick` has a position in the rollout order that the NodeWright's status has yet to record."""
     return pick is not None and not is_published(published, pick) and not is_void(published, pick)
 
 
@@ -128,7 +132,10 @@ def _is_news(job: Job) -> bool:
 
 
 def _with_news(scope: Scope, record: NodeRecord, plan: NodePlan, snapshot: Snapshot) -> NodePlan:
-    """Add the results of finished Jobs to the plan. A Job may end just as its node is deselected (JOB-3, ROL-1)."""
+    """Extend the plan so that it records the results of finished Jobs in the node state.
+
+    This is needed because a Job may end just as its node is deselected (JOB-3, ROL-1).
+    """
     node = record.node
     before = node_state.parse(node.metadata.annotations.get(scope.keys.state))
     if isinstance(before, Malformed):

@@ -54,7 +54,7 @@ def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequ
 
 
 def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired) -> _Found:
-    """Sort the nodes into those with packages to uninstall and those that can be cleaned."""
+    """Find the nodes that have packages to uninstall, and plan the cleanup of the other nodes."""
     cr, found = snapshot.cr, _Found()
     for node in snapshot.nodes:
         jobs = snapshot.objects.jobs_on(cr.name, keys.label_value(node.metadata.name))
@@ -81,7 +81,10 @@ def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired) -> _F
 def _waiting(
     snapshot: Snapshot, found: _Found, homeless: tuple[JobDelete, ...], now: float, reported: Reported, limit: int
 ) -> Plan:
-    """Return the plan for a deletion that cannot finish yet. Waits of over a minute are reported (CHG-12, JOB-15a)."""
+    """Return the plan for a deletion that cannot finish yet.
+
+    The plan reports anything that has blocked the deletion for more than a minute (CHG-12, JOB-15a).
+    """
     cr = snapshot.cr
     blocked, wakes = find_causes(snapshot, found.terminating, (n.node for n in found.nodes), now)
     if found.pending:

@@ -49,7 +49,10 @@ class Cleaning:
 def plan_uninstalls(
     snapshot: Snapshot, spec: NodeWrightSpec, caches: EngineCache, clean: Cleaning, pending: list[Node], now: float
 ) -> Plan:
-    """Plan a deletion while the `pending` nodes have packages to uninstall, in the same steps as a rollout."""
+    """Plan the uninstalls that must run on the `pending` nodes before the NodeWright can be deleted.
+
+    The planning steps are the same as for a rollout.
+    """
     cr, cache = snapshot.cr, caches.nodes(snapshot, spec)
     configmaps = _configmaps(cache, snapshot, now) if update_facts(cache, snapshot) else None
     if configmaps is None or not hold_packages(cache, configmaps.held):
@@ -114,7 +117,8 @@ def _through(
 ) -> dict[str, NodeOutcome]:
     """Return the outcomes of the nodes that have nothing to uninstall.
 
-    Such a node is complete once it is cleaned up (LIF-9). Before that, it may be waiting for a Job to end.
+    Such a node counts as complete once the NodeWright's labels and annotations are removed from it (LIF-9). Until then,
+    the node may be waiting for a Job to end.
     """
     found: dict[str, NodeOutcome] = {}
     for name in names:

@@ -29,9 +29,10 @@ def _is_cordon(key: str) -> bool:
 
 
 def takes(own: NodeKeys, node: Node) -> bool:
-    """Whether a NodeWright that needs the node cordoned must write its own cordon.
+    """Whether the NodeWright must add its cordon annotation and mark the node unschedulable.
 
-    It writes none if a user or another controller has cordoned the node (INT-3).
+    Call this only if the NodeWright needs the node cordoned. The result is False if the NodeWright's cordon is already
+    in place, or if a user or another controller has cordoned the node (INT-3).
     """
     annotations = node.metadata.annotations
     mine = annotations.get(own.cordon) == "true"
@@ -45,7 +46,8 @@ def takes(own: NodeKeys, node: Node) -> bool:
 def is_kept(facts: NodeFacts, mode: Mode) -> bool:
     """Whether the NodeWright keeps the node cordoned.
 
-    It does while its work needs the cordon (INT-16), and while the node is ignored (ROL-2) or has unreadable state.
+    The cordon stays while the remaining work needs it (INT-16), while the node has the ignore label (ROL-2), and while
+    the node state is unreadable.
     """
     if facts.malformed is not None or facts.ignored:
         return True

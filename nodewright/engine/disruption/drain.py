@@ -58,7 +58,10 @@ class Drain:
     leaving: int = 0
     wake_at: float | None = None
     ending: tuple[float, str] | None = None
-    """The deletion time and name of the pod that is due to end first. An overdue pod reveals a dead kubelet."""
+    """The `deletionTimestamp` and name of the terminating pod that should be gone first.
+
+    If that pod stays long past this time, the kubelet is probably down.
+    """
     record: EvictedRecord | None = None
     """The value to store in the node's `drainEvicted_<cr>` annotation. None leaves the annotation unchanged."""
     volumes: tuple[str, ...] = ()
@@ -102,7 +105,10 @@ def look_at_drain(scope: Scope, node: Node, snapshot: Snapshot, now: float, rebo
 
 
 def holds_every_drain(pod: WorkloadPod, namespace: str) -> bool:
-    """Whether even a drain with default settings must remove the pod. Only `skipPods` can then exempt the pod."""
+    """Whether a drain with default settings must remove the pod.
+
+    If so, a drain with any other settings must remove the pod too, unless `skipPods` selects it.
+    """
     return is_selected(pod, _DEFAULT, namespace)
 
 
@@ -204,8 +210,8 @@ def _why_kept(
 ) -> BlockingPod | None:
     """Return why the pod is still on the node: its eviction was rejected, or its controller keeps recreating it.
 
-    `shown` has the rejections that were stored on the node before the operator restarted. Each applies until its
-    eviction is retried.
+    `shown` has the rejected evictions that are stored on the node. After an operator restart, a stored rejection is
+    reported until the eviction is tried again.
     """
     answer = _answer(pod, config, snapshot)
     if answer is not None:
@@ -253,7 +259,7 @@ def _record(scope: Scope, node: Node) -> EvictedRecord:
 
 
 def _shown(scope: Scope, node: Node) -> tuple[BlockingPod, ...]:
-    """Return the readable entries of `drainBlocked_<cr>`."""
+    """Return the blocking pods that are stored in the node's `drainBlocked_<cr>` annotation. Skip unreadable items."""
     return BlockingPod.parse_all(node.metadata.annotations.get(scope.keys.drain_blocked, "[]"))
 
 

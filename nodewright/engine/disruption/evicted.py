@@ -58,7 +58,7 @@ class EvictedRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename="cam
 def with_pods(
     record: EvictedRecord, selected: Iterable[WorkloadPod], evicted: Container[str], now: float
 ) -> EvictedRecord:
-    """Add the pods that the drain must remove to the record.
+    """Return the record, updated with the pods that the drain must remove.
 
     A new pod counts as a replacement if another pod of its controller has already left the node or been evicted.
     """
@@ -97,9 +97,10 @@ def with_volumes(
     pods: Iterable[WorkloadPod],
     inputs: RebootInputs,
 ) -> EvictedRecord | None:
-    """Add to the record the volumes that a reboot must wait for: those that only the pods to be evicted mount.
+    """Return the record, updated with the volumes that must be unmounted before the reboot.
 
-    Return None until the pods' PersistentVolumeClaims have been looked up.
+    These are the volumes that are mounted by pods to be evicted and by no pod that stays. Return None until the pods'
+    PersistentVolumeClaims have been looked up.
     """
     in_use = set(node.status.volumes_in_use)
     leaving = {claim for pod in selected for claim in pod.claims}

@@ -66,7 +66,7 @@ def drain_ahead(scope: Scope, facts: NodeFacts) -> bool:
 
 
 def needs_drain_later(scope: Scope, package: PackageFacts) -> bool:
-    """Whether the package still has a drain ahead: for its next stage, or for the interrupt that follows."""
+    """Whether the package still needs the node drained, for its next stage or for an interrupt after that stage."""
     if package.entry is None or package.stage is None or package.stage is Stage.POST_INTERRUPT:
         return False
     return behind_drain(scope, package)
@@ -87,7 +87,8 @@ def gate_of(scope: Scope, facts: NodeFacts, snapshot: Snapshot, now: float) -> G
 def is_lasting(gate: Gate, facts: NodeFacts, jobs: Iterable[Job]) -> bool:
     """Whether the `Gate` can be reused until `facts` or `jobs` change. `jobs` are all Jobs on the node.
 
-    Such a gate does not change with time, workload pods, or the pausing and disabling of NodeWrights.
+    False if the `Gate` could also change with time, with the node's workload pods, or when a NodeWright is
+    paused or disabled.
     """
     if gate not in (OPEN, _BEFORE_CORDON) or (facts.failed and facts.unfinished):
         return False
@@ -97,7 +98,7 @@ def is_lasting(gate: Gate, facts: NodeFacts, jobs: Iterable[Job]) -> bool:
 
 
 def _is_given_up(facts: NodeFacts, now: float) -> bool:
-    """Whether all work on the node waits for a failed interrupt that has not ended within a minute."""
+    """Whether all work on the node is blocked by an interrupt Job that failed over a minute ago but has not ended."""
     if facts.startable or facts.jobs.abandoned:
         return False
     waits = [package for package in facts.packages if package.progress in (Progress.RUNNING, Progress.WAITING)]
@@ -143,7 +144,7 @@ def _other_jobs(scope: Scope, facts: NodeFacts, jobs: Iterable[Job], snapshot: S
 
 
 def _left_running(facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> Reason | None:
-    """Return the reason if an interrupt must wait for a stage pod whose Job was deleted (INT-11, JOB-9a)."""
+    """Return a `Reason` if the interrupt must wait for a stage pod that outlived its Job (INT-11, JOB-9a)."""
     there = {job.metadata.uid for job in jobs}
     for cr in snapshot.crs:
         for pod in snapshot.objects.pods_on(cr.name, facts.label):
@@ -190,7 +191,10 @@ def _stage_runs(job: Job) -> Reason:
 
 
 def _runs(job: Job) -> bool:
-    """Whether a pod of the Job is running or about to. False between attempts, or once suspended without a pod."""
+    """Whether a pod of the Job is running or about to run.
+
+    False while the Job waits to retry a failed pod, and when the Job is suspended and has no pod.
+    """
     status = job.status
     return status.active > 0 or status.terminating > 0 or not (job.spec.suspend or status.failed)
 
@@ -207,7 +211,10 @@ def holds_others(job: Job) -> bool:
 
 
 def _rests(job: Job, facts: NodeFacts, snapshot: Snapshot) -> bool:
-    """Whether another NodeWright's Job stays suspended: it has no pod, and its owner is paused or disabled."""
+    """Whether another NodeWright's Job will stay suspended.
+
+    That is so if the Job has no pod and its NodeWright is paused or disabled.
+    """
     if not job.spec.suspend:
         return False
     whose = _cr_of(job, snapshot)
@@ -221,7 +228,10 @@ def _has_pod(job: Job, facts: NodeFacts, snapshot: Snapshot) -> bool:
 
 
 def _comes_after(job: Job, snapshot: Snapshot) -> bool:
-    """Whether another NodeWright's Job is also suspended and resumes after ours. The order prevents a deadlock."""
+    """Whether another NodeWright's Job is also suspended, and must resume after this NodeWright's Jobs.
+
+    A fixed order keeps the two NodeWrights from waiting for each other forever.
+    """
     whose = _cr_of(job, snapshot)
     return job.spec.suspend and whose is not None and sort_key(whose) > sort_key(snapshot.cr)
 
@@ -243,7 +253,7 @@ def held_from_picks(facts: Mapping[str, NodeFacts], gates: Mapping[str, Gate]) -
 def protected_nodes(
     scope: Scope, facts: Mapping[str, NodeFacts], snapshot: Snapshot, gates: Mapping[str, Gate]
 ) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-    """Return the nodes whose drain protected pods block, for the `Blocked` condition.
+    """Return the nodes on which protected pods block the drain, each with these pods, for the `Blocked` condition.
 
     Return None until the pods are listed. Pods that are protected by annotation count only on cordoned nodes.
     """
@@ -258,9 +268,9 @@ def protected_nodes(
 def _labelled_nodes(
     scope: Scope, facts: Mapping[str, NodeFacts], snapshot: Snapshot
 ) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
-    """Return the selected nodes, in a batch or not, whose upcoming drain would wait for protected pods (INT-4).
+    """Return the nodes whose upcoming drain would wait for pods that match `podNonInterruptLabels` (INT-4).
 
-    Returns None until those pods have been listed.
+    This includes nodes that are not in a batch yet. Return None until those pods have been listed.
     """
     if scope.spec.pod_non_interrupt_labels.empty:
         return {}
@@ -279,8 +289,9 @@ def _labelled_nodes(
 def gated(scope: Scope, facts: NodeFacts, gate: Gate) -> NodeFacts:
     """Return the node's facts, updated with any failure or warning that follows from its `Gate`.
 
-    A node has failed if its drain timed out or its failed interrupt does not end, unless other work of the NodeWright
-    is progressing there (INT-9, JOB-6, ROL-20). A drain that waits for a terminating pod adds a warning (JOB-15b).
+    A node counts as failed if its drain timed out, or if its interrupt Job failed but does not end. It does not count
+    as failed while other work of the NodeWright is progressing there (INT-9, JOB-6, ROL-20). A drain that waits for a
+    terminating pod adds a warning (JOB-15b).
     """
     if gate.drain is not None and gate.drain.ending is not None:
         since, pod = gate.drain.ending

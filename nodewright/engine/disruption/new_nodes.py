@@ -14,14 +14,22 @@ from nodewright.model.snapshot import Snapshot
 
 @dataclass(frozen=True, slots=True)
 class NewNodes:
-    """The nodes whose pods must be watched to decide whether they are new, and those found to be new."""
+    """The result of the search for new nodes, which have never served workloads.
+
+    `watched` are the nodes that may be new, and whose pods must be watched to find out. `confirmed` are known
+    to be new.
+    """
 
     watched: frozenset[str] = frozenset()
     confirmed: frozenset[str] = frozenset()
 
 
 def find_new_nodes(scope: Scope, cohorts: Iterable[Cohort], snapshot: Snapshot) -> NewNodes:
-    """Find out from their pods which nodes are new. Skip this if no budget, policy, health check or hook applies."""
+    """Find the nodes that have never served workloads, by looking at the pods of each node that may be new.
+
+    Return an empty result if no budget, policy, health check or hook applies, because only these treat
+    new nodes differently.
+    """
     spec = scope.spec
     if not (scope.is_batched or spec.health is not None or spec.hooks or snapshot.maintenance):
         return NewNodes()

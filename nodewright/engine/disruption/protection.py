@@ -1,4 +1,4 @@
-"""Finds the pods that are protected by annotation, and reads since when a node has been deferred (WRK-3, WRK-4)."""
+"""Finds the pods that are protected by an annotation, and how long a node has waited for its pods (WRK-3, WRK-4)."""
 
 from collections.abc import Iterable
 
@@ -23,7 +23,10 @@ def defers(spec: NodeWrightSpec) -> bool:
 
 
 def hold_start(own: NodeKeys, node: Node, now: float) -> float | None:
-    """Return when the node was first deferred. A time that is unreadable or in the future counts as absent."""
+    """Return when the node was first deferred because of its protected pods.
+
+    Return None if the annotation is absent, unreadable or in the future.
+    """
     text = node.metadata.annotations.get(own.hold_start)
     since = seconds(text) if text else 0.0
     return since if 0 < since <= now else None

@@ -22,7 +22,7 @@ from nodewright.model.reboot_inputs import BudgetView, RebootInputs
 
 
 def reboot_ahead(scope: Scope, facts: NodeFacts) -> bool:
-    """Whether a package that can proceed on the node still has to reboot it."""
+    """Whether a package still has to reboot the node. Packages that have failed or are blocked do not count."""
     return any(_will_reboot(scope, package) for package in facts.packages)
 
 
@@ -49,7 +49,10 @@ def staying_pods(pods: Iterable[WorkloadPod], config: DrainConfig, namespace: st
 
 
 def held_by_budgets(node: str, staying: Collection[WorkloadPod], inputs: RebootInputs) -> list[BlockingPod] | None:
-    """Return the pods in `staying` whose PodDisruptionBudgets forbid a reboot now, or None until those are read."""
+    """Return the pods in `staying` whose PodDisruptionBudgets forbid a reboot now.
+
+    Return None until the operator has read the PodDisruptionBudgets.
+    """
     views = inputs.budgets(node, staying) if staying else ()
     if not views:
         return None if views is None else []
@@ -77,7 +80,7 @@ def _message(view: BudgetView) -> str:
 
 
 def _allowance(view: BudgetView, rebooting: Iterable[str]) -> int:
-    """How many more of the budget's pods may go down.
+    """Return how many more pods the PodDisruptionBudget allows to go down.
 
     The budget's status lags behind the pods: `disruptionsAllowed` still includes a pod that has just stopped being
     Ready. This function therefore counts the healthy pods too, and uses the lower number.

@@ -1,8 +1,10 @@
 """Keeps workloads off a node until every NodeWright with `runtimeRequired` is complete there (RTR-1 to RTR-4).
 
 Changes to the taint are added to the node's regular patch. The taint is therefore in place before any other work on a
-new node, and is removed by the write that completes the node. The functions are pure. They judge other NodeWrights by
-their node state, and look at Jobs only before they replace one taint with another.
+new node, and is removed by the write that completes the node.
+
+The functions are pure. They read the progress of other NodeWrights from node state. They look at Jobs only before they
+replace one taint with another.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -35,7 +37,7 @@ Complete = Callable[[CR, NodeWrightSpec, Node], bool]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class RuntimeRequired:
-    """The runtime-required taint, as seen by one reconcile of `cr`.
+    """Decides when to add and remove the runtime-required taint during one reconcile of the NodeWright `cr`.
 
     `holders` are the NodeWrights with `runtimeRequired` that are neither disabled nor being deleted, and `disabled` are
     the disabled ones. `mark` is the annotation that records that the operator added the taint. `complete` reads from
@@ -53,7 +55,7 @@ class RuntimeRequired:
 
     @staticmethod
     def of(snapshot: Snapshot, settings: PlanSettings, complete: Complete) -> "RuntimeRequired":
-        """Build it from a snapshot."""
+        """Collect the taint settings and the NodeWrights with `runtimeRequired` for one reconcile."""
         key, value, effect = LEGACY_RUNTIME_REQUIRED
         asking = [(cr, cr.spec) for cr in snapshot.crs if cr.spec is not None and _asks(cr, cr.spec)]
         return RuntimeRequired(
@@ -69,7 +71,10 @@ class RuntimeRequired:
 
     @property
     def read(self) -> tuple[tuple[tuple[str, NodeWrightSpec], ...], ...]:
-        """A cache key with the inputs from all NodeWrights. While it is equal, a node gets the same result."""
+        """A cache key made of the names and specs of all NodeWrights with `runtimeRequired`.
+
+        While the key stays the same, the decision about an unchanged node's taint stays the same too.
+        """
         return tuple(tuple((cr.name, spec) for cr, spec in some) for some in (self.holders, self.disabled))
 
     def applied(self, plan: NodePlan, facts: NodeFacts) -> NodePlan:
@@ -109,7 +114,7 @@ class RuntimeRequired:
         return facts.unfinished or any(not job.finished and not job.spec.suspend for job in self.jobs_at(facts.label))
 
     def let_go(self, plan: NodePlan) -> NodePlan:
-        """Return the plan with the operator's own taint removed, if no NodeWright requires it any more (RTR-1)."""
+        """Return the plan with the taint removed, if the operator added it and no NodeWright needs it now (RTR-1)."""
         node = plan.node
         own = tuple(taint for taint in self._held(node) if _is_marked(node, taint)) + self._former(node)
         if not own or any(selects(spec, node) for _, spec in (*self.holders, *self.disabled)):
@@ -117,7 +122,7 @@ class RuntimeRequired:
         return self._opened(plan, own)
 
     def is_due_again(self, facts: NodeFacts) -> bool:
-        """Whether a rebooted node must be tainted again until its host has been prepared (RTR-5).
+        """Whether a node that has rebooted must be tainted again until its packages have been reapplied (RTR-5).
 
         False if this NodeWright has no package to install. Otherwise another NodeWright would remove the taint and this
         NodeWright would add it back, endlessly.
@@ -131,7 +136,8 @@ class RuntimeRequired:
     def _noted(self, plan: NodePlan, node: Node) -> NodePlan:
         """Record in the auto-taint annotation that the node's first stage has started (RTR-2).
 
-        Node state shows this too, and is written by the same patch, but a reset erases node state.
+        The node state, which the same patch writes, shows this too. The annotation is needed because a reset erases
+        the node state.
         """
         begins = plan.patch is not None and any(
             key.startswith(keys.NODE_STATE_PREFIX) and value for key, value in plan.patch.annotations.items()
@@ -141,7 +147,10 @@ class RuntimeRequired:
         return _changed(plan, annotations={self.mark: _STARTED})
 
     def left_out(self, nodes: Iterable[NodeFacts], refused: Mapping[WriteKey, Answer]) -> dict[str, str]:
-        """Return the new nodes that cannot be tainted, with the API server's response. No work runs on them (RTR-3)."""
+        """Return the new nodes on which adding the taint failed, each with the API server's response.
+
+        No stage runs on these nodes (RTR-3).
+        """
         answers = {item: refused.get(node_key(item.name)) for item in nodes} if refused else {}
         return {
             item.name: answer.text for item, answer in answers.items() if answer is not None and self.is_new(item.node)
@@ -190,14 +199,18 @@ class RuntimeRequired:
         return tuple(t for t in node.spec.taints if t not in (self.taint, self.legacy) and _is_marked(node, t))
 
     def is_new(self, node: Node) -> bool:
-        """Whether the node was never touched and is selected by a NodeWright that taints new nodes (RTR-2).
+        """Whether the node needs the taint because it is new (RTR-2).
 
-        A node that the legacy operator worked on is not new, because its annotations are about to be migrated (MIG-4).
+        That is so if the operator has never worked on the node, and a NodeWright with `autoTaintNewNodes` selects it. A
+        node that the legacy operator worked on is not new, because its annotations are about to be migrated (MIG-4).
         """
         return is_untouched(node) and self._is_to_be_tainted(node)
 
     def _may_lack(self, node: Node) -> bool:
-        """Whether the node was tainted when new and lost the taint before any stage started (RTR-2)."""
+        """Whether the operator tainted the node as a new node, but the taint was removed before any stage started.
+
+        The operator then adds the taint again (RTR-2).
+        """
         annotations = node.metadata.annotations
         if annotations.get(self.mark) != _MARK or any(key.startswith(keys.NODE_STATE_PREFIX) for key in annotations):
             return False

@@ -30,7 +30,10 @@ class Verdict(IntEnum):
 
 
 class Result(NamedTuple):
-    """A verdict, and why the check did not pass. Keep the message stable: each change is a write to the Node."""
+    """The result of a health check, with a message if the check did not pass.
+
+    Avoid values that change often in the message, because each change causes a write to the Node.
+    """
 
     verdict: Verdict
     message: str = ""
@@ -133,7 +136,10 @@ def hook_calls(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Sn
 
 
 def _call(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> hooks.HookCall | None:
-    """Return the check's hook call. The call is unique to this run of the checks, so older responses do not count."""
+    """Return the hook call for a health check.
+
+    The call includes the current health phase and its start time, so responses from an earlier phase do not match.
+    """
     defined = snapshot.cr.spec.hooks if snapshot.cr.spec is not None else ()
     hook = next((each for each in defined if each.name == check.hook), None)
     if hook is None:
@@ -148,7 +154,10 @@ def is_new(facts: NodeFacts) -> bool:
 
 
 def _is_stale(state: NodeHealth, *reported: str | None) -> bool:
-    """Whether all timestamps of a report precede the reboot. A report without timestamps counts as current."""
+    """Whether a condition or pod status was last reported before the node's reboot.
+
+    `reported` are the timestamps of the report. A report without timestamps is not stale.
+    """
     return 0 < max(map(seconds, reported)) < seconds(state.rebooted)
 
 

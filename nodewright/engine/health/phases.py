@@ -1,7 +1,7 @@
-"""Moves nodes through `verifying` and `soaking` based on checks and time (HLT-3 to HLT-6, HLT-8, HLT-11).
+"""Moves nodes through the health phases `verifying` and `soaking` (HLT-3 to HLT-6, HLT-8, HLT-11).
 
-Every timer is stored in the node's annotation, so a new leader continues where the last one stopped. A deadline takes
-effect only when the checks have a current result.
+Every timer is stored in an annotation on the node, so a new leader continues where the last one stopped. An expired
+timer changes the phase only if the health checks have a current result.
 """
 
 import math
@@ -108,9 +108,10 @@ def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
 def _verify(
     context: Context, health: Health, node: NodeFacts, state: NodeHealth, result: Result
 ) -> tuple[NodeHealth, float]:
-    """Return the next state of a verifying node, and its deadline.
+    """Return the next health state of a node in `verifying`, and the time at which to look at the node again.
 
-    If the checks are passing when the timeout expires, the node may still wait out `stableFor`.
+    If the checks are passing when the timeout expires, the node does not fail. It gets the rest of
+    the `stableFor` period.
     """
     now = context.now
     if result.verdict is Verdict.PASSES:
@@ -130,7 +131,10 @@ def _verify(
 def _soak(
     context: Context, health: Health, _node: NodeFacts, state: NodeHealth, result: Result
 ) -> tuple[NodeHealth, float]:
-    """Return the next state and its deadline. The soak ends only while every check passes."""
+    """Return the next health state of a node in `soaking`, and the time at which to look at the node again.
+
+    The node passes the soak only at a time when every check passes.
+    """
     now = context.now
     if result.verdict is Verdict.FAILS:
         end = _after(state.failing_since, health.stable_seconds)
@@ -142,7 +146,7 @@ def _soak(
 
 
 def _stopped(state: NodeHealth) -> NodeHealth:
-    """Stop the timers. They start from zero when the checks run again."""
+    """Return the health state with its timers cleared. The timers restart from zero when the checks run again."""
     return state.entering(state.phase) if state.is_checked else state
 
 

@@ -73,9 +73,9 @@ def _with_failures(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> Heal
 
 
 def _forgiven(record: HealthRecord, facts: Mapping[str, NodeFacts], annotations: Mapping[str, str]) -> HealthRecord:
-    """Drop the failures of nodes that are gone, once for each `resume` command.
+    """Stop counting the failed nodes that were deleted or deselected, if the user ran `kubectl nodewright resume`.
 
-    A node that is removed after the command still counts as failed.
+    Each run of the command takes effect once. A failed node that is removed after the command still counts as failed.
     """
     upto = number_for(record.revision, annotations.get(keys.RESUMED))
     order = f"{upto} {annotations.get(keys.RESUMED_AT, '')[:40]}".rstrip()
@@ -105,7 +105,10 @@ def _counted(record: HealthRecord, facts: Mapping[str, NodeFacts]) -> dict[str, 
 def _unapproved(
     health: Health, record: HealthRecord, approved: int, cohorts: Cohorts, layout: Layout, new: Collection[str]
 ) -> dict[str, int]:
-    """Return the nodes that would start next in compartments whose finished batch is not approved."""
+    """Return the nodes that must wait because a finished batch in their compartment needs an approval.
+
+    Each node's name maps to the number of that batch.
+    """
     batch = min((each for each in health.approve_after if each > approved), default=None)
     if batch is None:
         return {}

@@ -1,1 +1,1 @@
-"""Computes the facts about a single node. It uses no other node and no clock."""
+"""Computes what is true of a single node (`NodeFacts`), without looking at other nodes or at the clock."""

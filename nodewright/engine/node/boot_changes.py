@@ -4,8 +4,8 @@
 state is reset and its Jobs are deleted, and only then does the status get the new ID. Until then no stage starts, and
 the node still counts against the budget.
 
-The setting is for hosts that lose all changes at every reboot. A reboot that an interrupt of any NodeWright caused does
-not lead to another reboot, because that would loop forever.
+The setting is for hosts that lose all changes at every reboot. If a NodeWright's interrupt caused the reboot,
+reapplying the packages does not reboot the node again, because that would loop forever.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -25,7 +25,11 @@ from nodewright.model.objects import Job
 
 @dataclass(frozen=True, slots=True)
 class Boots:
-    """The `facts` of the nodes with an unhandled reboot, and the boot `ids` to publish."""
+    """The result of checking all nodes for reboots.
+
+    `facts` has the updated facts of each node whose reboot is still being handled. `ids` is the
+    new `status.nodeBootIds`.
+    """
 
     facts: Mapping[str, NodeFacts]
     ids: Mapping[str, str]
@@ -43,7 +47,7 @@ def follow_boots(
     waits: Callable[[NodeFacts], bool],
     frozen: bool,
 ) -> Boots:
-    """Find the nodes that have rebooted since their work was done.
+    """Find the nodes that have rebooted since their packages were applied, and reset their node state.
 
     `jobs_at` returns the Jobs of all NodeWrights for a node label. `waits` returns whether a node must first get its
     runtime-required taint back. With `frozen` (a disabled NodeWright), nothing changes. For a NodeWright that is being
@@ -73,12 +77,15 @@ def known_ids(published: Mapping[str, Any]) -> dict[str, str]:
 
 
 def is_handled(facts: NodeFacts) -> bool:
-    """Whether the reset after a reboot is stored, so that the status may get the new boot ID."""
+    """Whether the operator has finished resetting a rebooted node, so that the status may record the new boot ID."""
     return facts.entries == facts.before and (facts.own_reboot or not facts.jobs.own)
 
 
 def caused_by(jobs: Iterable[Job], then: str) -> bool:
-    """Whether one of the Jobs caused the reboot: an interrupt that started under the old boot ID `then` (RTR-6)."""
+    """Whether one of the Jobs is the interrupt that rebooted the node (RTR-6).
+
+    `then` is the boot ID from before the reboot. An interrupt Job records the boot ID under which it started.
+    """
     return any(job.metadata.annotations.get(keys.BOOT_ID) == then for job in jobs)
 
 
@@ -109,7 +116,7 @@ def _rebooted(scope: Scope, facts: NodeFacts, then: str, jobs: Iterable[Job]) ->
 
 
 def _reset(scope: Scope, entries: NodeState, interrupted: str) -> NodeState:
-    """Return the entries that remain after a reboot, so that everything runs again.
+    """Return the node state for a node that has rebooted, reset so that every package runs again.
 
     An uninstall keeps its stage but loses its saved progress (CHG-9). A package that may still have to be uninstalled
     keeps an entry, because it would otherwise count as uninstalled (CHG-7).
@@ -130,17 +137,17 @@ def _reset(scope: Scope, entries: NodeState, interrupted: str) -> NodeState:
 
 
 def _may_be_uninstalled(scope: Scope, entry: Entry) -> bool:
-    """Whether an uninstall of the package is requested, or could be requested before it runs again."""
+    """Whether the user has requested the package's uninstall, or could do so before the package is reapplied."""
     package = scope.spec.packages.get(entry.name)
     can = package is not None and package.uninstall.enabled and package.version == entry.version
     return can or entry.name in scope.uninstalls
 
 
 def _due_first(scope: Scope) -> NodeState:
-    """Return a placeholder entry for the first package that is due on a node in a batch.
+    """Return a node state with one placeholder entry, for the first package that the node will run.
 
-    A node without entries loses its batch membership. Another node would replace it, and a stopped compartment would
-    not let it continue (ROL-10, ROL-10a, ROL-13).
+    Without any entry, the node would lose its membership in its batch. Another node would replace it, and a stopped
+    compartment would not let it continue (ROL-10, ROL-10a, ROL-13).
     """
     startable = (name for name in scope.order if name not in scope.uninstalls and scope.obstacles.of(name) is None)
     name = next(startable, None)
@@ -153,8 +160,8 @@ def _due_first(scope: Scope) -> NodeState:
 def _is_settled(scope: Scope, entry: Entry, interrupted: str) -> bool:
     """Whether the package needs no further interrupt after the reboot.
 
-    That is so if the package has no other pending interrupt, and it either shared this reboot or has already had its
-    own.
+    That is so if the package has no other pending interrupt, and either this reboot was also the package's interrupt or
+    the package has already rebooted the node once.
     """
     package = scope.spec.packages.get(entry.name)
     if package is None or package.version != entry.version or entry.state is State.UNKNOWN:

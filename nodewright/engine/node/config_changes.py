@@ -1,4 +1,4 @@
-"""Applies a configuration change to a node's entries (CHG-2, CHG-3, CHG-5b).
+"""Updates a node's state when the `configMap` of a package changes (CHG-2, CHG-3, CHG-5b).
 
 Each affected entry returns to the `config` stage and records which `configMap` keys changed. `writes/config_updates`
 decides for the whole NodeWright when a change may be applied.
@@ -38,7 +38,10 @@ class ConfigTarget:
 
 
 def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, ConfigTarget], *, ignored: bool) -> NodeState:
-    """Return node state with the current changes applied. An ignored node's entry only records the changed keys."""
+    """Return the node state, updated for the configuration changes that are being applied.
+
+    On an ignored node, an entry only records which `configMap` keys changed, and does not return to the `config` stage.
+    """
     for name in scope.order:
         config = configs.get(name)
         entry = entries.get(f"{name}|{scope.spec.packages[name].version}")
@@ -61,8 +64,9 @@ def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, Config
 def with_inherited_config(entry: Entry, inherited: str) -> Entry:
     """Fill in the entry's `config` digest, which the operator's first release did not record (SAF-11).
 
-    An entry that has a run token and no digest normally ran without a configuration. But if an earlier release wrote
-    the package's ConfigMap, the entry ran with that ConfigMap, whose digest is `inherited`.
+    If an entry's stage has started and the entry has no digest, the package normally ran without a
+    configuration. But if an earlier release wrote the package's ConfigMap, the package ran with that ConfigMap,
+    whose digest is `inherited`.
     """
     if not inherited or not entry.run or entry.config or entry.config_keys:
         return entry
@@ -92,15 +96,15 @@ def is_of_other_config(entry: Entry, digest: str) -> bool:
 
 
 def is_of_unknown_config(entry: Entry) -> bool:
-    """Whether the entry is at `config` or a later stage and does not record its configuration.
+    """Whether the entry is at the `config` stage or later, but does not record which configuration it used.
 
-    Users and older software write such entries.
+    Such an entry was written by hand or by an older operator.
     """
     return entry.stage in _LANE and entry.state is not State.UNKNOWN and not entry.run and not entry.config
 
 
 def has_gone_back(entry: Entry, keys: Collection[str]) -> bool:
-    """Whether the entry has returned to the `config` stage for these changed keys, and has no Job for it yet."""
+    """Whether the entry was already reset to the `config` stage for these changed keys, but has no Job yet."""
     return entry.at(Stage.CONFIG, State.IN_PROGRESS) and not entry.run and set(keys) <= set(entry.config_keys)
 
 
@@ -109,11 +113,12 @@ def _with_keys(entry: Entry, keys: Collection[str]) -> Entry:
 
 
 def _sent_back(entries: NodeState, entry: Entry, keys: Collection[str], generation: int, former: str) -> NodeState:
-    """Return the entry to the `config` stage and clear its run token.
+    """Return the node state with the entry reset to the `config` stage, so that the stage runs again.
 
-    If that aborts a shared interrupt, the other packages that shared the interrupt need it again. An entry from older
-    software gets `former` as its configuration digest, which later shows whether the change was applied. The entry also
-    gets the current generation: under the old resource ID, the agent would skip the package's interrupts (AGT-5).
+    If that aborts a shared interrupt, the other packages that shared the interrupt need it again. An entry from an
+    older operator gets `former` as its configuration digest, which later shows whether the change was applied. The
+    entry also gets the current generation, because the agent would otherwise skip the package's interrupts as
+    already done (AGT-5).
     """
     back = msgspec.structs.replace(
         _with_keys(entry, keys),

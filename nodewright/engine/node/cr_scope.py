@@ -41,7 +41,10 @@ class NodeKeys:
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
-        """Return the keys of the NodeWright with exactly this name, never matched by prefix or suffix (B71)."""
+        """Return the annotation, label and condition names for the NodeWright named `cr`.
+
+        Compare these names in full. A match by prefix or suffix could find those of another NodeWright (B71).
+        """
         return NodeKeys(
             state=keys.node_state_key(cr),
             status=keys.status_key(cr),
@@ -62,7 +65,10 @@ class NodeKeys:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Scope:
-    """The data of a NodeWright that is used to evaluate nodes. Constant for a generation, and compared by identity."""
+    """The spec and settings of one NodeWright, prepared for evaluating its nodes.
+
+    A `Scope` stays the same for one `metadata.generation`, and is compared by identity.
+    """
 
     name: str
     uid: str
@@ -79,7 +85,7 @@ class Scope:
 
     @staticmethod
     def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings) -> "Scope":
-        """The scope of a NodeWright whose spec could be read."""
+        """Build the `Scope` of a NodeWright from its parsed spec and the operator's settings."""
         deleting = cr.meta.deletion_timestamp is not None
         return Scope(
             name=cr.meta.name,
@@ -107,7 +113,7 @@ class Scope:
         return bool(self.spec.deployment_policy) or (budget is not None and budget.is_set)
 
     def asks_the_same(self, other: "Scope") -> bool:
-        """Whether both scopes require the same of every node, and differ at most in the budget and the policy."""
+        """Whether both `Scope`s require the same work on every node. Their budget and DeploymentPolicy may differ."""
         if (self.uid, self.deleting, self.obstacles.invalid) != (other.uid, other.deleting, other.obstacles.invalid):
             return False
         fields = NodeWrightSpec.model_fields.keys() - _ABOUT_BATCHES
@@ -118,11 +124,14 @@ class Scope:
         return self.versioned_job_name(name, package.version, stage, node)
 
     def versioned_job_name(self, package: str, version: str, stage: str, node: str) -> str:
-        """Return the Job name for a stage of any version. An uninstall uses the version that the node has."""
+        """Return the Job name for a stage of the given package version, which need not be the version in the spec.
+
+        An uninstall, for example, uses the version that is installed on the node.
+        """
         return keys.job_name(cr=self.name, package=package, version=version, stage=stage, node=node)
 
     def untolerated(self, taints: tuple[Taint, ...]) -> tuple[tuple[Taint, ...], tuple[Taint, ...]]:
-        """Return the taints that package pods do not tolerate (ROL-3).
+        """Return the taints that package pods do not tolerate, split into two tuples (ROL-3).
 
         The second tuple has the not-ready and unreachable taints, and the first has all others.
         """

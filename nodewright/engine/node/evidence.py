@@ -29,7 +29,7 @@ class Verdict(Enum):
 
 
 class Evidence(msgspec.Struct, frozen=True, gc=False):
-    """The result of evaluating a Job and its pods.
+    """What a stage's Job and its pods show about the progress of the stage.
 
     - `failing`: an attempt has failed because of the package, and the Job may still retry.
     - `attempt_runs`: a step container of the newest attempt is running, or ran without failing.
@@ -55,7 +55,7 @@ def by_owner(pods: Iterable[Pod]) -> Mapping[str, tuple[Pod, ...]]:
 
 
 def judge(job: Job, own: Sequence[Pod], *, interrupt: bool = False) -> Evidence:
-    """Evaluate a Job and the pods that it owns, in the order of `by_owner`."""
+    """Evaluate a Job and its pods. `own` has the pods, oldest first, as `by_owner` returns them."""
     if interrupt:
         return _judge_interrupt(job, own)
     genuine = [pod for pod in own if is_genuine_failure(pod)]
@@ -76,8 +76,8 @@ def judge(job: Job, own: Sequence[Pod], *, interrupt: bool = False) -> Evidence:
 def _restarts(job: Job, failed: list[Pod], genuine: list[Pod]) -> int:
     """Count the attempts that failed because of the package (LIF-11).
 
-    The Job's own count also includes rejected and deleted pods, even after they are gone (JOB-7). The pods of the first
-    and the latest genuine failure are always kept, so a count below two is exact.
+    The Job's `status.failed` is too high, because it also counts rejected and deleted pods (JOB-7). The operator always
+    keeps the pods of the first and the latest failure that the package caused, so a result of 0 or 1 is exact.
     """
     proven = sum(1 for pod in failed if pod in genuine)
     if proven < 2:
@@ -86,10 +86,11 @@ def _restarts(job: Job, failed: list[Pod], genuine: list[Pod]) -> int:
 
 
 def _surplus(job: Job, failed: list[Pod], genuine: list[Pod], newest: Pod | None) -> tuple[Pod, ...]:
-    """Return the failed pods to delete (JOB-7). A finished Job keeps the pod of every genuine failure.
+    """Return the failed pods to delete (JOB-7).
 
-    The newest pod stays until it has a successor. No other object shows why the kubelet rejected that pod (JOB-15b), or
-    since when the Job has had no pod (JOB-15a).
+    For a finished Job, every pod that failed because of the package is kept. The newest pod is kept until the Job
+    creates another, because only that pod shows why the kubelet rejected it (JOB-15b), or since when the Job has had no
+    running pod (JOB-15a).
     """
     kept = [*genuine, newest] if job.finished else [*genuine[:1], *genuine[-1:], newest]
     return tuple(pod for pod in failed if pod not in kept and pod.metadata.deletion_timestamp is None)
@@ -108,8 +109,8 @@ def is_refusal(pod: Pod) -> bool:
 def _judge_interrupt(job: Job, own: Sequence[Pod]) -> Evidence:
     """Evaluate an interrupt's Job by its container's restart count and last termination (INT-13a).
 
-    An interrupt is retried by restarting the container in the same pod. `exceeded` is set if a run failed with the
-    count at or above the Job's restart limit, and the Job has not ended yet.
+    An interrupt is retried by restarting the container in the same pod. `exceeded` is set in the result if the
+    container has reached the Job's restart limit and failed again, while the Job has not ended yet.
     """
     newest = own[-1] if own else None
     containers = [status for pod in own if not _is_disrupted(pod) for status in pod.status.init_container_statuses]
@@ -134,7 +135,7 @@ def _judge_interrupt(job: Job, own: Sequence[Pod]) -> Evidence:
 
 
 def _has_failed(status: ContainerStatus) -> bool:
-    """Whether a run of the container genuinely failed, and none has succeeded since."""
+    """Whether the container has failed because of the package, and has not succeeded since."""
     end = status.state.terminated
     if end is not None and end.exit_code == 0:
         return False
@@ -180,7 +181,7 @@ def _verdict(job: Job, *, proven: bool) -> Verdict:
 
 
 def is_genuine_failure(pod: Pod) -> bool:
-    """Whether the pod proves a failure of the package (JOB-5)."""
+    """Whether the pod failed because of the package, and not because of a disruption or the kubelet (JOB-5)."""
     if _is_disrupted(pod):
         return False
     if pod.status.phase == "Failed" and pod.status.reason == "DeadlineExceeded":
@@ -189,7 +190,7 @@ def is_genuine_failure(pod: Pod) -> bool:
 
 
 def has_run(pod: Pod) -> bool:
-    """Whether a step container of the attempt is running or has ended."""
+    """Whether any init container of the pod is running or has ended. The package's steps run as init containers."""
     return any(
         s.state.running is not None or s.state.terminated is not None for s in pod.status.init_container_statuses
     )
@@ -223,7 +224,7 @@ class Waiting:
 
 
 def waiting(pod: Pod) -> Waiting | None:
-    """The first container of the pod that waits for its image or its configuration."""
+    """Describe the pod's first container that cannot pull its image or cannot be created. None if there is none."""
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         cause = status.state.waiting
         if cause is None:
@@ -264,7 +265,7 @@ def has_not_begun(pod: Pod, *, interrupt: bool) -> bool:
 
 
 def has_begun(pod: Pod, *, interrupt: bool = False) -> bool:
-    """Whether a step of the stage runs in the pod, or ever did."""
+    """Whether any of the stage's steps has started in the pod."""
     return any(
         s.state.running is not None or s.state.terminated is not None or s.last_state.terminated is not None
         for s in pod.status.init_container_statuses[0 if interrupt else 1 :]

@@ -1,7 +1,8 @@
-"""The facts of one node that depend on neither other nodes nor time: Job results, versions and package progress.
+"""Computes `NodeFacts`: the Job results, package versions and progress of one node.
 
-`evaluate` combines the other modules of this package. It is pure, so the engine caches its result until an input object
-changes. The engine uses the result to decide on drains, form batches and plan writes.
+The facts depend neither on other nodes nor on the time. `evaluate` combines the other modules of this package. It is
+pure, so the engine caches its result until an input object changes. The engine uses the result to decide on drains,
+form batches and plan writes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -67,7 +68,7 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     before: NodeState
     entries: NodeState
     unsent: NodeState
-    """The entries before configuration changes are applied. They decide whether a change may be applied."""
+    """`entries` without the effect of configuration changes. Used to decide whether a change may be applied."""
     malformed: str | None
     jobs: NodeJobs
     packages: tuple[PackageFacts, ...]
@@ -86,14 +87,14 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     preference: tuple[int, bool, str]
     """The sort key for selecting nodes for a batch (ROL-13a)."""
     begun: bool
-    """The NodeWright has an entry, a Job or a cordon on the node, or its node state cannot be read."""
+    """The NodeWright has an entry, a Job or a cordon on the node, or the node state cannot be read."""
     configured: bool = False
-    """A stored entry records a configuration or a pending configuration change, or its configuration is unknown.
+    """Whether any stored entry has a package configuration, a pending change to one, or an unknown configuration.
 
-    This is computed from `before` alone, because the new entries depend on this value.
+    This is computed from `before` alone, because `entries` depends on this value.
     """
     with_config: tuple[str, ...] = ()
-    """The packages whose entry in `unsent` started with a configuration, or with an unknown one."""
+    """The packages that started with a `configMap`, or whose configuration is unknown, according to `unsent`."""
     stage_warnings: tuple[StageWarning, ...] = ()
     group: Group | None = None
     """The shared interrupt that is due (INT-10). It is set even while something keeps the interrupt from starting."""
@@ -116,9 +117,9 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     own_reboot: bool = False
     """An interrupt of this NodeWright caused the reboot (RTR-6)."""
     set_aside: bool = False
-    """The node is in a batch but idle, and writes to it keep being rejected.
+    """The node is in a batch, has no running work, and the API server keeps rejecting writes to it.
 
-    The batch does not wait for it (ROL-20a).
+    The batch does not wait for such a node (ROL-20a).
     """
     unavailable: bool = False
     """The node is unschedulable or not Ready, so it counts against the budget if it has failed (SAF-1)."""
@@ -139,11 +140,14 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
 
     @property
     def is_member(self) -> bool:
-        """Whether the node is in a batch: its membership record (`pick`) is valid and unfinished (ROL-10, ROL-13)."""
+        """Whether the node is in a batch: it was selected for one, has begun, and is not complete (ROL-10, ROL-13)."""
         return self.pick is not None and not self.pick.over and self.involved
 
     def is_tried_again(self, create: JobCreate) -> bool:
-        """Whether an earlier attempt to create this Job failed, which shows as its run already being in node state."""
+        """Whether a previous attempt to create this Job failed.
+
+        In that case, the stored node state already has the Job's run token, the ID of this run of the stage.
+        """
         return any(entry.run == create.run for entry in self.before.values())
 
 
@@ -151,10 +155,11 @@ _RANK: Mapping[str, int] = {"waiting": 0, "blocked": 2, "erroring": 3}
 
 
 def _preference(node: Node, last_status: str, *, was_deferred: bool = False) -> tuple[int, bool, str]:
-    """Return the sort key for selecting nodes for a batch (ROL-13a).
+    """Return the sort key that decides which nodes are selected first for a batch (ROL-13a).
 
-    Nodes that were deferred for their workloads come first (WRK-4). The rest sort by their last status: waiting, any
-    other, blocked, erroring. Within each group, Ready nodes come first.
+    Nodes that were deferred because of protected pods come first (WRK-4). The other nodes are ordered by their last
+    status: first `waiting`, then any status not named here, then `blocked`, then `erroring`. Within each group, Ready
+    nodes come first.
     """
     rank = _RANK.get(last_status, 1)
     return (-1 if was_deferred and rank <= 1 else rank, not is_ready(node), node.metadata.name)
@@ -297,7 +302,7 @@ def _awaits_post_interrupt(entry: Entry) -> bool:
 
 
 def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:
-    """Return the warnings about the node's stages, including those that are not due yet."""
+    """Return the warnings about the node's stuck stages, including warnings that apply only from a future time."""
     if not views.own and not views.abandoned:
         return ()
     return (*find_unresponsive(node, views.own), *find_stage_warnings(node, views.own, views.abandoned))
@@ -359,9 +364,10 @@ def _outcome(
 
 
 def _untolerated(scope: Scope, node: Node, own_pick: Pick | None, entries: Iterable[Entry]) -> tuple[Taint, ...]:
-    """Return the taints that block the node. A node in progress is exempt from not-ready and unreachable (ROL-3).
+    """Return the untolerated taints that block the node (ROL-3).
 
-    `entries` has both the stored and the new entries, so that a node still counts as in progress between two stages.
+    The not-ready and unreachable taints do not block a node that is in progress. `entries` has both the stored and the
+    new entries, so that a node still counts as in progress between two stages.
     """
     if not node.spec.taints:
         return ()
@@ -415,12 +421,15 @@ def _packages(
 def _startable(
     packages: tuple[PackageFacts, ...], group: Group | None, *, serial: bool, moving: bool
 ) -> tuple[PackageFacts, ...]:
-    """Return the packages that start now (LIF-7): all that are due, or with `serial` one at a time.
+    """Return the packages whose next stage may start now (LIF-7).
 
-    `moving` means that some package is running or waiting for its old Job, even a package that has left the spec. With
-    `serial`, a started package blocks the others, unless it has failed permanently, depends on one of them, or is
-    waiting for a shared interrupt. While an interrupt is due, no other stage starts, and the interrupt waits for
-    running stages to end (INT-11).
+    Without `serial`, these are all packages that are ready to start. With `serial`, only one package runs at a time. A
+    package that has started then blocks the others, unless it has failed permanently, waits for a dependency, or waits
+    for a shared interrupt. `moving` means that some package is running or waiting for its old Job, even a package that
+    has left the spec.
+
+    While an interrupt is ready to start, no other stage starts, and the interrupt waits for running stages
+    to end (INT-11).
     """
     due = tuple(package for package in packages if package.progress is Progress.DUE)
     if group is not None:

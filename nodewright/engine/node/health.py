@@ -14,7 +14,10 @@ _STATE_LOST = Failure("state", "the node had failed, and its health annotation w
 
 
 def follow_packages(scope: Scope, node: Node, pick: Pick | None, *, done: bool, begun: bool) -> NodeHealth | None:
-    """Return the node's health state. `done`: every package is complete. `begun`: the node has entries."""
+    """Return the node's health state, given the progress of its packages.
+
+    `done` is true if every package is complete. `begun` is true if the NodeWright has started work on the node.
+    """
     if scope.spec.health is None or scope.deleting:
         return None
     stored = health_of(scope.name, node)
@@ -36,12 +39,12 @@ def holds_cordon(state: NodeHealth | None) -> bool:
 
 
 def is_unverified(state: NodeHealth | None, *, cordoned: bool) -> bool:
-    """Whether the NodeWright keeps the node cordoned after a change that has finished but not passed its checks."""
+    """Whether the node is still cordoned because a finished change has not passed its health checks."""
     return cordoned and state is not None and (state.unverified or state.phase in (Phase.VERIFYING, Phase.FAILED))
 
 
 def with_reboots(state: NodeHealth, node: Node, jobs: Iterable[Job]) -> NodeHealth:
-    """Return the state with the time of the last reboot that one of these Jobs has caused."""
+    """Return the health state with `rebooted` set to the time of the last reboot that one of these Jobs caused."""
     boot_id = node.status.node_info.boot_id
     ordered = (
         job.metadata.creation_timestamp or ""

@@ -105,11 +105,11 @@ def _parked(name: str, entry: Entry, held: Reason | None) -> PackageFacts:
 def _at_interrupt(
     name: str, package: Package, entry: Entry, jobs: NodeJobs, held: Reason | None
 ) -> PackageFacts | None:
-    """Return the progress of an entry with an unfinished `interrupt`, or None if it no longer needs an interrupt.
+    """Return the progress of a package whose `interrupt` stage is unfinished, or None if it needs no interrupt now.
 
-    If no interrupt Job exists for the entry's run, the entry waits for a new interrupt, whether the entry is `skipped`
-    (INT-12) or its Job is gone (INT-15). If the interrupt was removed from the spec, the package continues without it
-    (LIF-8).
+    If no interrupt Job exists for the entry, the package waits for a new interrupt. This happens if the entry is
+    `skipped` (INT-12) or its Job is gone (INT-15). If the interrupt was removed from the spec, the package continues
+    without it (LIF-8).
     """
     view = jobs.interrupt_of(entry)
     if view is not None:
@@ -118,7 +118,7 @@ def _at_interrupt(
 
 
 def with_interrupt(name: str, entry: Entry, view: JobView) -> PackageFacts:
-    """Return the progress of a package whose own or shared interrupt Job exists (INT-12, INT-12a)."""
+    """Return the progress of a package that has an interrupt Job, possibly shared with others (INT-12, INT-12a)."""
     stage = entry.stage
     if entry.state is not State.SKIPPED:
         return with_job(name, entry, stage, view, begun=True)
@@ -157,7 +157,10 @@ def is_through(entry: Entry, package: Package) -> bool:
 
 
 def next_stage(entry: Entry) -> Stage | None:
-    """Return the entry's current or next stage, or None if no stage other than an interrupt is left (LIF-9)."""
+    """Return the entry's current stage if it is unfinished, otherwise the stage that follows (LIF-9).
+
+    Return None if nothing is left to run, or if only an interrupt could follow.
+    """
     if entry.stage is Stage.INTERRUPT:
         return Stage.POST_INTERRUPT
     if entry.state is not State.COMPLETE:

@@ -67,9 +67,9 @@ def form_groups(
 
 
 def _is_awaited(scope: Scope, package_facts: PackageFacts, stage: Stage) -> bool:
-    """Whether the shared interrupt must wait for this package to reach it (INT-11).
+    """Whether the node's shared interrupt must wait until this package is ready for the interrupt too (INT-11).
 
-    It does not wait for a failed or blocked package.
+    False if the package has failed or is blocked.
     """
     if (
         package_facts.entry is None
@@ -93,10 +93,10 @@ def _due(
     jobs: NodeJobs,
     node: str,
 ) -> tuple[tuple[PackageFacts, ...], Group | None]:
-    """Group the packages that are ready for their interrupt.
+    """Group the packages that are ready for their interrupt. Return the updated packages and the `Group`, if any.
 
-    If another Job may keep the interrupt's Job name indefinitely, the packages that need that name form no group.
-    Otherwise the node's other packages would have to wait for the name too.
+    The interrupt's Job name may be in use by another Job indefinitely. The packages that need that name are then left
+    out of the group, so that the node's other packages can still run their interrupt.
     """
     members = tuple(p.entry for p in parked if p.entry is not None)
     winner, interrupt = merged(each for p in parked for each in _owed(scope, p, stage))
@@ -139,7 +139,7 @@ def _owed(scope: Scope, package: PackageFacts, stage: Stage) -> list[tuple[str, 
 
 
 def _keeper(name: str, packages: tuple[PackageFacts, ...], jobs: NodeJobs, winner: str, stage: Stage) -> Reason | None:
-    """Return a reason to wait if the Job name is in use by a failed interrupt (JOB-8) or by another owner's Job."""
+    """Return a reason to wait if a failed interrupt's Job (JOB-8) or another owner's Job already has this name."""
     if any(p.progress is Progress.FAILED and p.view is not None and p.view.name == name for p in packages):
         text = f"the {stage} of {winner} cannot start while Job {name} of a failed interrupt still exists"
         return Reason(Code.JOB_TERMINATING, text, "you delete that Job, or it expires")

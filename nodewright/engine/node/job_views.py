@@ -1,4 +1,4 @@
-"""A node's Jobs as the engine reads them: their owner, stage, run and result (CON-13 to CON-15)."""
+"""Describes each Job on a node: which NodeWright owns it, which stage it runs, and its result (CON-13 to CON-15)."""
 
 from collections.abc import Mapping
 from enum import Enum, auto
@@ -17,7 +17,7 @@ from nodewright.workloads.inputs import matches
 
 
 class Reboot(Enum):
-    """The state of a succeeded reboot Job while its node is not Ready under a new boot ID (SAF-5)."""
+    """The state of a reboot whose Job has succeeded, but whose node is not yet Ready with a new boot ID (SAF-5)."""
 
     AWAITED = auto()
     TIMED_OUT = auto()  # the stage timeout has passed
@@ -37,7 +37,7 @@ class JobView(msgspec.Struct, frozen=True, gc=False):
     evidence: Evidence
     pods: tuple[Pod, ...] = ()
     reboot: Reboot | None = None
-    """Set by `reboots`, which also changes the conditions of `job` to match."""
+    """The state of an unconfirmed reboot. `follow_reboots` sets it, and changes the conditions of `job` to match."""
 
     @property
     def name(self) -> str:
@@ -75,7 +75,7 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
         return self.names.get(name)
 
     def interrupt_of(self, entry: Entry) -> JobView | None:
-        """Return the interrupt Job of the entry's run, or None.
+        """Return the interrupt Job that was started for this entry, or None.
 
         The interrupt's type is not compared, because editing the spec does not affect a running interrupt (INT-15).
         """
@@ -88,7 +88,7 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
         return next((pod.metadata.name for pod in self.abandoned if described(pod).name == package), "")
 
     def abandoned_interrupt(self) -> str | None:
-        """The name of a pod that still interrupts the node though its Job is gone."""
+        """Return the name of an interrupt pod that is still running although its Job is gone, or None."""
         return next((pod.metadata.name for pod in self.abandoned if keys.LABEL_INTERRUPT in pod.metadata.labels), None)
 
     def endless_reboot(self) -> str:
@@ -105,7 +105,7 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
         )
 
     def leaving(self, name: str) -> bool:
-        """Whether a Job in `strays` has this name. The operator deletes such a Job automatically (JOB-11)."""
+        """Whether a Job left by a deleted node or NodeWright has this name. The operator deletes such Jobs (JOB-11)."""
         return any(job.metadata.name == name for job in self.strays)
 
 
@@ -184,7 +184,10 @@ def _working(own: list[JobView], abandoned: tuple[Pod, ...]) -> Mapping[str, tup
 
 
 def _is_somebody_elses(scope: Scope, job: Job, claim: Claim) -> bool:
-    """Whether the Job has or had another owner. False for a Job orphaned by an earlier NodeWright with this name."""
+    """Whether the Job belongs, or belonged, to something other than this NodeWright.
+
+    False for a Job that was orphaned when an earlier NodeWright with the same name was deleted.
+    """
     return claim.owner_uid != scope.uid and (bool(job.metadata.owner_references) or not claim.owner_uid)
 
 
@@ -206,7 +209,7 @@ def _is_claimed(scope: Scope, node: Node, job: Job, claim: Claim) -> bool:
 
 
 class Described(msgspec.Struct):
-    """The package named in the annotation of a Job or pod."""
+    """The package name and version from the annotation of a Job or pod."""
 
     name: str = ""
     version: str = ""

@@ -1,4 +1,4 @@
-"""Determines from a Node object whether the node may have served workloads (SAF-3a).
+"""Determines from a Node object whether the node may be new, meaning that it has never served workloads (SAF-3a).
 
 The operator's first write to a node that has the runtime-required taint sets the annotation `newNode`. The annotation
 is removed permanently when the taint is removed or a pod is evicted, so a node that is tainted again later is not new.
@@ -18,7 +18,10 @@ _LEGACY_TAINT: Final = Taint(LEGACY_RUNTIME_REQUIRED[0], LEGACY_RUNTIME_REQUIRED
 
 
 def may_be_new(node: Node, settings: PlanSettings) -> bool:
-    """Whether the node has always had the runtime-required taint. Whether it is really new also depends on its pods."""
+    """Whether the node may never have served workloads, because it has always had the runtime-required taint.
+
+    To be sure, the caller must also check the node's pods.
+    """
     if not node.spec.taints:
         return False
     taint = Taint(settings.taint_key, settings.taint_effect, settings.taint_value)
@@ -32,6 +35,6 @@ def is_untouched(node: Node) -> bool:
 
 
 def has_just_joined(node: Node, now: float) -> bool:
-    """Whether `autoTaintNewNodes` may treat the node as new: at most ten minutes old, and not in the control plane."""
+    """Whether `autoTaintNewNodes` applies: the node is at most ten minutes old and is not a control plane node."""
     age = now - seconds(node.metadata.creation_timestamp)
     return age <= _YOUNG_SECONDS and _CONTROL_PLANE not in node.metadata.labels

@@ -1,4 +1,4 @@
-"""Finds the packages that cannot start because an invalid spec got past admission (LIF-4).
+"""Finds the packages that cannot start because the spec has errors that admission did not reject (LIF-4).
 
 The NodeWright's `Stalled` condition, with reason `InvalidSpec`, names the invalid field.
 """
@@ -13,7 +13,10 @@ from nodewright.model.reason import Code, Reason
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Obstacles:
-    """Why packages may not start. `invalid` has every validation error, and `packages` maps a name to its reason."""
+    """The errors in the spec that keep packages from starting.
+
+    `invalid` has every validation error. `packages` maps the name of each blocked package to the reason.
+    """
 
     invalid: tuple[str, ...]
     packages: dict[str, Reason]

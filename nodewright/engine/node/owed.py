@@ -1,4 +1,4 @@
-"""Pending interrupts, how several are merged, and which stages need a drained node (INT-1, INT-10, LIF-8, CHG-3)."""
+"""Finds and merges pending interrupts, and decides which stages need a drained node (INT-1, INT-10, LIF-8, CHG-3)."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -39,9 +39,10 @@ def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
 
 
 def follow_interrupts(packages: Mapping[str, Package], entries: NodeState) -> NodeState:
-    """Clear the pending interrupt of each package that completed after its `interrupt` was removed from the spec.
+    """Clear the pending interrupt of each package whose `interrupt` was removed from the spec.
 
-    If `interrupt` is later added again, it applies only to the package's next version (LIF-8).
+    This happens once the package's `config` stage is complete. If `interrupt` is later added again, it applies only to
+    the package's next version (LIF-8).
     """
     settled = {
         key: msgspec.structs.replace(entry, interrupt_pending=False)
@@ -73,7 +74,10 @@ def merged(owed: Iterable[tuple[str, Interrupt]]) -> tuple[str, Interrupt]:
 
 
 def kept_interrupt(entry: Entry) -> Interrupt | None:
-    """Return the interrupt stored in an entry at `uninstall-interrupt` (CHG-8), or None if it is unreadable."""
+    """Return the interrupt that an entry stores for its `uninstall-interrupt` stage (CHG-8).
+
+    Return None if the entry stores no interrupt, or if the stored value is unreadable.
+    """
     if entry.uninstall_interrupt is None:
         return None
     try:

@@ -6,7 +6,10 @@ from nodewright.api.nodewright import Package
 
 
 def package_order(packages: Mapping[str, Package]) -> tuple[str, ...]:
-    """Return package names in dependency order, then by name. Those in a cycle come last and never start (LIF-4)."""
+    """Return the package names, dependencies first and otherwise by name.
+
+    Packages in a dependency cycle come last, and never start (LIF-4).
+    """
     left = dict.fromkeys(sorted(packages))
     done: dict[str, None] = {}
     while left:

@@ -27,8 +27,9 @@ class Progress(Enum):
 class PackageFacts(msgspec.Struct, frozen=True, gc=False):
     """The state of one package on one node.
 
-    `stage` is the stage that is running or would start next, and `entry` is the package's entry for it. `run` is the
-    stage's run token, empty for a new run. `job_name` is the name of the stage's Job (CON-13).
+    `stage` is the stage that is running or would start next, and `entry` is the package's record in the node state.
+    `run` is the run token, an ID that links the entry to its Job. It is empty if the stage needs a new run. `job_name`
+    is the name of the stage's Job (CON-13).
     """
 
     name: str
@@ -44,7 +45,10 @@ class PackageFacts(msgspec.Struct, frozen=True, gc=False):
 
 
 def waits_for_old(what: str, *, pod: str = "") -> Reason:
-    """Return the reason for waiting until an old Job is gone (JOB-8), or until a deleted Job's `pod` ends (JOB-9a)."""
+    """Return the `Reason` for a stage that waits until an old Job is gone (JOB-8).
+
+    If `pod` is given, the old Job is already gone and the stage waits for that pod to end (JOB-9a).
+    """
     if pod:
         return Reason(
             Code.JOB_TERMINATING, f"waiting for pod {pod} of {what} to end; its Job was deleted", "the pod ends"
@@ -70,7 +74,7 @@ def retry_at(view: JobView) -> float | None:
 
 
 def seconds(text: str | None) -> float:
-    """Seconds since the epoch of an RFC 3339 time; 0 when there is none."""
+    """Convert an RFC 3339 time to seconds since the epoch. Return 0 if the text is missing or invalid."""
     if not text:
         return 0.0
     try:

@@ -1,8 +1,8 @@
-"""A reboot is finished when the Node is Ready with a boot ID that differs from the one on its Job (SAF-5).
+"""Decides when a reboot has finished: the Node is Ready, and its boot ID has changed (SAF-5).
 
-The Job's success proves too little, since the Job succeeds as soon as the host begins to shut down. `follow_reboots`
-corrects the state of each reboot Job to match what the Node reports, without reading the clock. When a deadline passes,
-the operator annotates the Job (`reboot_deadline`), so the outcome survives an operator restart.
+The success of the reboot Job is not enough, since the Job succeeds as soon as the host begins to shut down.
+`follow_reboots` corrects the state of each reboot Job to match what the Node reports, without reading the clock. When a
+deadline passes, the operator annotates the Job (`reboot_deadline`), so the outcome survives an operator restart.
 """
 
 import msgspec
@@ -18,7 +18,10 @@ from nodewright.model.snapshot import PlanSettings
 
 
 def follow_reboots(settings: PlanSettings, node: Node, entries: NodeState, jobs: NodeJobs) -> NodeJobs:
-    """Return the Jobs with each reboot's state corrected from the Node. `entries` are those stored on the Node."""
+    """Return the Jobs, with each reboot Job's state adjusted to whether the node has really come back.
+
+    `entries` is the node state that is stored on the Node.
+    """
     if not settings.reboot_confirm_timeout or not jobs.interrupts:
         return jobs
     changed = {view.name: after for view in jobs.interrupts if (after := _follow(node, entries, view)) is not view}
@@ -87,7 +90,10 @@ def _shown_as(view: JobView, verdict: Verdict, reboot: Reboot | None, *condition
 
 
 def back_since(job: Job, node: Node) -> float | None:
-    """Return when the node became Ready, or None unless it is Ready with a different boot ID than the Job's."""
+    """Return when the node became Ready after the Job's reboot.
+
+    Return None if the node is not Ready, or still has the boot ID that it had when the Job was created.
+    """
     boot_id = node.status.node_info.boot_id
     return _ready_since(node) if boot_id and boot_id != job.metadata.annotations.get(keys.BOOT_ID) else None
 

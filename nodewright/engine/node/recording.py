@@ -1,7 +1,7 @@
 """Records the results of Jobs and pods in node state (JOB-3 to JOB-6, LIF-11, LIF-12a).
 
-A Job affects only an entry that has the same stage and run token. A Job never creates an entry (JOB-4) or changes a
-complete entry (JOB-5).
+A Job affects only an entry that has the same stage and the same run token, an ID that is unique to each run of a stage.
+A Job never creates an entry (JOB-4) or changes a complete entry (JOB-5).
 """
 
 from collections.abc import Iterable
@@ -105,9 +105,10 @@ def _interrupted(entry: Entry) -> Entry:
 
 
 def speaks_for(view: JobView, entry: Entry) -> bool:
-    """Whether the Job is for the entry's stage and run (LIF-12a).
+    """Whether the Job was started for the entry's current stage, so that its result applies to the entry.
 
-    Always False for the entry of a version that another version has superseded (CHG-6).
+    The stage and the run token must both match (LIF-12a). Always False if another version of the package has superseded
+    the entry (CHG-6).
     """
     return (
         entry.state is not State.UNKNOWN
@@ -118,9 +119,9 @@ def speaks_for(view: JobView, entry: Entry) -> bool:
 
 
 def _adopted(entry: Entry, view: JobView) -> Entry:
-    """Copy the run token of a matching unfinished Job to an entry that has none (LIF-12a).
+    """Link an entry that has no run token to an unfinished Job of the same stage, by copying the Job's token.
 
-    Users and older software write entries without a run token.
+    Entries that were written by hand or by an older operator have no run token (LIF-12a).
     """
     if entry.run or entry.stage is not view.claim.stage or entry.state in (State.COMPLETE, State.SKIPPED):
         return entry
@@ -175,7 +176,10 @@ def failed_for_good(entry: Entry, view: JobView) -> bool:
 
 
 def settle_versions(entries: NodeState, done: Entry) -> dict[str, Entry]:
-    """Remove or supersede the package's other versions after a completed apply or upgrade (CHG-6)."""
+    """Update the entries of a package's other versions once `done` has completed `apply` or `upgrade` (CHG-6).
+
+    An upgrade removes the entries of older versions. Any other entry of the package is marked as superseded.
+    """
     result: dict[str, Entry] = {}
     for key, entry in entries.items():
         if entry.name != done.name or entry.version == done.version:

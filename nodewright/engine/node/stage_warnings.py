@@ -31,7 +31,11 @@ LONGEST_NUDGE_SECONDS = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class StageWarning:
-    """A warning about a waiting stage. `key` deduplicates it; `due` is when it applies, in seconds since the epoch."""
+    """A warning about a stage that is stuck.
+
+    Warnings with the same `key` are duplicates. `due` is the time from which the warning applies, in seconds
+    since the epoch.
+    """
 
     code: Code
     key: str
@@ -46,7 +50,10 @@ class StageWarning:
 def find_stage_warnings(
     node: Node, views: Iterable[JobView], abandoned: Iterable[Pod] = ()
 ) -> tuple[StageWarning, ...]:
-    """All warnings of a node's Jobs, and of pods whose Job is gone, due now or later."""
+    """Return the warnings about a node's Jobs, and about pods whose Job is gone.
+
+    This includes warnings that apply only from a future time.
+    """
     found: list[StageWarning] = [_not_ended(pod, node.name) for pod in abandoned]
     for view in views:
         if view.terminating:
@@ -181,7 +188,7 @@ _PREPARING = frozenset({"", "PodInitializing", "ContainerCreating"})
 
 
 def _prepares(pod: Pod) -> bool:
-    """Whether the pod is waiting for its volumes and sandbox. Its containers show as waiting meanwhile (JOB-15a)."""
+    """Whether the kubelet is still setting up the pod's volumes and sandbox (JOB-15a)."""
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     if any(c.type == "PodReadyToStartContainers" and c.status == "True" for c in pod.status.conditions):
         return not statuses  # everything is mounted: an image is being pulled
@@ -189,7 +196,7 @@ def _prepares(pod: Pod) -> bool:
 
 
 def needs_fresh_job(node: Node, view: JobView, now: float) -> tuple[bool, float | None]:
-    """Return whether to replace a resumed Job, and when to check again (JOB-15a).
+    """Return whether to replace a Job that was resumed after a pause, and when to check again (JOB-15a).
 
     A Job is replaced if it has had no pod for two minutes although its node is Ready. Pods that failed before the Job
     was suspended are ignored. A Job that has passed its deadline is kept, because its stage has failed (JOB-6).

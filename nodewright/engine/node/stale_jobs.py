@@ -21,7 +21,7 @@ def backs_off(view: JobView, entries: NodeState) -> bool:
 
 
 def by_package_label(entries: NodeState) -> Mapping[str, Entry]:
-    """The entries by the package label of their Jobs (CON-14)."""
+    """Return the entries, keyed by the value of the package label that their Jobs have (CON-14)."""
     return {package_label(entry.name, entry.version): entry for entry in entries.values()}
 
 
@@ -40,7 +40,10 @@ def is_stale(scope: Scope, view: JobView, entries: NodeState, labelled: Mapping[
 
 
 def _spoken_for(view: JobView, entries: NodeState, labelled: Mapping[str, Entry]) -> Entry | None:
-    """Return the entry of a finished Job. For a shared interrupt, prefer the entry that is not `skipped` (INT-12)."""
+    """Return the node state entry that a finished Job belongs to.
+
+    A shared interrupt belongs to several entries. In that case, prefer the entry that is not `skipped` (INT-12).
+    """
     if view.claim.stage.is_interrupt:
         members = [entry for entry in entries.values() if speaks_for(view, entry)]
         shown = next((entry for entry in members if entry.state is not State.SKIPPED), None)

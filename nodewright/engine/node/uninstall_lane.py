@@ -1,4 +1,4 @@
-"""Uninstalls a package: which entries go to `uninstall`, their progress, and cancellation (CHG-7 to CHG-10).
+"""Decides when a package's uninstall starts, how far it is, and what happens if it is cancelled (CHG-7 to CHG-10).
 
 `follow_uninstalls` updates node state, and `uninstall_facts` reports a package's progress.
 """
@@ -17,9 +17,10 @@ from nodewright.model.reason import Code, Reason
 
 
 def follow_uninstalls(scope: Scope, entries: NodeState, jobs: NodeJobs) -> NodeState:
-    """Return node state updated for the packages to uninstall, dependents first (CHG-7).
+    """Return the node state with the requested uninstalls started or advanced (CHG-7).
 
-    An uninstall is requested in the spec, or by deleting the NodeWright.
+    An uninstall is requested in the spec, or by deleting the NodeWright. A package is uninstalled only after the
+    packages that depend on it.
     """
     concerned = scope.uninstalls | {entry.name for entry in entries.values() if entry.stage.is_uninstall}
     for name in reversed(scope.order) if concerned else ():
@@ -66,7 +67,11 @@ def waiting_dependents(scope: Scope, name: str, entries: NodeState) -> list[str]
 
 
 def _inside(scope: Scope, name: str, entries: NodeState, entry: Entry) -> NodeState:
-    """Advance an uninstalling entry: to its interrupt, to removal, or back to `apply` if cancelled (CHG-8, CHG-9)."""
+    """Return the node state after the next step of an uninstall that has started (CHG-8, CHG-9).
+
+    After the `uninstall` stage, the entry moves to `uninstall-interrupt`, or is removed if the package has no
+    interrupt. If the uninstall was cancelled, the entry returns to `apply`.
+    """
     package = scope.spec.packages[name]
     rest = {key: other for key, other in entries.items() if other.name != name}
     if entry.stage is Stage.UNINSTALL_INTERRUPT:

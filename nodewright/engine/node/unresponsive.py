@@ -1,8 +1,8 @@
 """Warns about nodes whose kubelet has not acted on a stage's pod for ten minutes (JOB-15b).
 
 Such nodes still count against the budget. The signs are a pod that was never acknowledged, a deleted pod that does not
-terminate, and repeatedly rejected pods. How long pods have been rejected is estimated from the number of consecutive
-failures that the package did not cause (JOB-6).
+terminate, and repeatedly rejected pods. For rejected pods, the elapsed time is an estimate, based on how many Jobs in a
+row have failed without the package being the cause (JOB-6).
 """
 
 from collections.abc import Iterable
@@ -24,7 +24,10 @@ WAY_OUT: Final = f"recover the node, label it {keys.IGNORE_LABEL}=true, or delet
 
 
 def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarning, ...]:
-    """Return a warning if the node's kubelet seems unresponsive. It is due ten minutes after the first sign."""
+    """Return a warning if the node's kubelet seems unresponsive.
+
+    The warning applies from ten minutes after the first sign of the problem.
+    """
     signs = [sign for view in views if (sign := _sign(node, view)) is not None]
     if not signs:
         return ()
@@ -35,17 +38,17 @@ def find_unresponsive(node: Node, views: Iterable[JobView]) -> tuple[StageWarnin
 def does_not_end(node: Node, pod: str, since: float) -> StageWarning:
     """Return the warning for a terminating pod that blocks a drain.
 
-    It is due ten minutes after the pod's deletion time.
+    The warning applies from ten minutes after the pod's `deletionTimestamp`.
     """
     text = f"pod {pod} on {node.name} is stuck terminating and blocks the drain: {_of_node(node)}"
     return StageWarning(Code.UNRESPONSIVE, "", node.name, text, since + PATIENCE_SECONDS)
 
 
 def stalls_at(warning: StageWarning, settings: PlanSettings) -> float:
-    """Return when the problem in this warning makes an otherwise idle rollout count as stalled.
+    """Return the time at which the problem in this warning stalls the rollout, if nothing else is progressing.
 
-    That is once the problem has lasted for the stage timeout, or an hour if no timeout is set. For a pod that is not
-    created, it is after a minute.
+    That is once the problem has lasted for the stage timeout, or for an hour if no timeout is set. A Job that cannot
+    create its pod stalls the rollout after one minute.
     """
     if warning.code is Code.POD_NOT_CREATED:
         return warning.due + POD_GRACE_SECONDS
@@ -63,7 +66,10 @@ def is_silent(node: Node) -> bool:
 
 
 def _sign(node: Node, view: JobView) -> tuple[float, str, str] | None:
-    """Return the start, the message and the stage of a sign that the kubelet is unresponsive, or None."""
+    """Look in one Job for a sign that the kubelet is unresponsive.
+
+    Return when the problem began, a message and the Job's stage, or None if there is no such sign.
+    """
     if view.reboot is Reboot.AWAITED and view.job.spec.active_deadline_seconds is None and not is_ready(node):
         text = f"{node.name} has not come back from its reboot: {_of_node(node)}"
         return seconds(view.job.status.completion_time), text, view.claim.stage.value  # no deadline would report it
@@ -95,7 +101,7 @@ def _sign(node: Node, view: JobView) -> tuple[float, str, str] | None:
 
 
 def _spent(unproven: int) -> float:
-    """Return the least total backoff, in seconds, after this many failures that the package did not cause."""
+    """Return how many seconds of backoff have passed, at least, after `unproven` failed Jobs in a row."""
     return sum(UNPROVEN.after(n + 1) for n in range(min(unproven, 10)))
 
 

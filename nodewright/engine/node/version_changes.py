@@ -20,7 +20,7 @@ def forget_unbegun(scope: Scope, entries: NodeState, label_of: Mapping[str, str]
     """Mark an `apply` or `upgrade` as not started if no step ran and its version is no longer in the spec (CHG-6).
 
     This covers a version whose image cannot be pulled, which leaves nothing to undo on the host. If a step does start
-    while the Job is being deleted, the entry gets its run token back.
+    while the Job is being deleted, the entry is marked as started again.
     """
     first = (Stage.APPLY, Stage.UPGRADE)
     former = [v for v in jobs if v.package is None and v.claim.stage in first and v.pods and not v.job.finished]
@@ -63,7 +63,7 @@ def follow_versions(
 
 
 def _is_news(scope: Scope, entry: Entry) -> bool:
-    """Whether the entry has another version than the spec, or is superseded."""
+    """Whether the entry's version differs from the version in the spec, or the entry is marked as superseded."""
     package = scope.spec.packages.get(entry.name)
     return package is not None and (entry.version != package.version or entry.state is State.UNKNOWN)
 
@@ -118,10 +118,10 @@ def most_recent(scope: Scope, entries: Collection[Entry]) -> Entry:
 
 
 def _next_version(scope: Scope, name: str, package: Package, installed: Collection[Entry]) -> Entry:
-    """Return the first entry of the spec's version on a node that has the `installed` versions.
+    """Return the initial entry for the package version in the spec, on a node that has other versions installed.
 
-    A higher version starts at `upgrade`. If `apply` has not succeeded for any installed version, `apply` runs before
-    `upgrade` (SAF-6).
+    If the spec's version is higher, the entry starts at `upgrade`. But if `apply` has not succeeded for any of the
+    `installed` versions, `apply` runs before `upgrade` (SAF-6).
     """
     change = compare_versions(have=most_recent(scope, installed).version, want=package.version)
     if change is not VersionChange.INCREASE:
@@ -145,17 +145,17 @@ def _due(scope: Scope, name: str, package: Package, stage: Stage) -> Entry:
 
 
 def first_entry(scope: Scope, name: str) -> Entry:
-    """The entry of a package that a node has never had (LIF-5)."""
+    """Return the initial entry for a package that has never been on the node (LIF-5)."""
     return _due(scope, name, scope.spec.packages[name], Stage.APPLY)
 
 
 def only_due(entry: Entry) -> Entry:
-    """Return the entry as a placeholder for a package that is due but not on the node yet (LIF-12)."""
+    """Turn the entry into a placeholder for a package that will run but has not touched the host yet (LIF-12)."""
     return msgspec.structs.replace(entry, generation=0)
 
 
 def restarted(entry: Entry, stage: Stage, package: Package, *, run: str, generation: int, config: str) -> Entry:
-    """Return the entry at the start of a stage (LIF-12).
+    """Return the entry, updated to show that `stage` is starting (LIF-12).
 
     `config` is the digest of the data that the stage's pod mounts (CON-10). If the configuration has changed during an
     install, the entry gets the current generation. The package is then copied to a new directory on the host, because

@@ -1,4 +1,4 @@
-"""Chooses the nodes that pull next, creates and deletes their pull Jobs, and records the results."""
+"""Chooses the nodes that pull their images next, creates and deletes the Jobs for that, and records the results."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -30,7 +30,7 @@ FAILURE_SECONDS: Final = 60.0
 
 @dataclass(frozen=True, slots=True)
 class PullWrites:
-    """The writes for image pulls by node, their warnings, and when to reconcile again."""
+    """The planned writes for image pulls, by node, with warnings about failed pulls and times to reconcile again."""
 
     plans: Mapping[str, NodePlan] = field(default_factory=dict)
     warnings: Sequence[StageWarning] = ()
@@ -69,10 +69,10 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:
-    """Yield the pulls to start.
+    """Yield the image pulls to start now.
 
-    In each compartment, as many nodes as the budget allows may pull in advance. More may pull if the budget is not used
-    up and those nodes cannot start.
+    In each compartment, as many nodes as the budget allows may pull in advance. If the nodes that have already pulled
+    cannot start, and the budget is not used up, other nodes may pull too.
     """
     snapshot, now = situation.snapshot, situation.now
     failed = [each for each in pulls.nodes.values() if each.failure]
@@ -148,7 +148,7 @@ def _result(situation: Situation, each: Pull, result: pull.PullResult) -> NodePl
 
 
 def _deletes(situation: Situation, cache: NodeCache, pulls: Pulls | None) -> Iterable[NodePlan]:
-    """Delete the unfinished Jobs that are not a node's current attempt. Finished ones expire by their TTL."""
+    """Plan the deletion of unfinished pull Jobs that are no longer needed. Finished Jobs expire by their TTL."""
     jobs = [job for job in own_pull_jobs(situation.snapshot) if not (job.finished or job.metadata.deletion_timestamp)]
     if not jobs:
         return ()

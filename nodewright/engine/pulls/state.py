@@ -1,4 +1,4 @@
-"""The state of each node's pull, from its stored result and its pull Job."""
+"""Reads the state of each node's image pull from the result stored on the Node and from the pull Job."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ _TIMEOUT_SECONDS: Final = 3600.0
 
 @dataclass(slots=True)
 class Pull:
-    """The image pull for a node that needs work but has not started it."""
+    """The state of the image pull on a node that has work to do but has not started."""
 
     node: NodeFacts
     images: Images
@@ -62,9 +62,9 @@ class Pull:
         return shorten(last.message) or "the pull failed" if last is not None and last.failures else ""
 
     def ended_at(self, now: float) -> float:
-        """Return when the attempt stored on the Node ended.
+        """Return when the last recorded pull attempt ended.
 
-        A time in the future gives 0, so that it cannot delay a retry.
+        Return 0 if the recorded time is in the future, so that a wrong time cannot delay a retry.
         """
         moment = seconds(self.stored.time) if self.stored is not None else 0.0
         return moment if moment <= now else 0.0
@@ -76,7 +76,7 @@ class Pull:
 
 @dataclass(frozen=True, slots=True)
 class Pulls:
-    """The result of the pull constraint, which `plan_pulls` reads."""
+    """The state of all image pulls. `constraints/pulls` computes it, and `plan_pulls` plans the writes from it."""
 
     nodes: Mapping[str, Pull]
     held: Mapping[str, Reason]
@@ -86,7 +86,7 @@ class Pulls:
 
 
 def own_pull_jobs(snapshot: Snapshot) -> list[Job]:
-    """The NodeWright's pull Jobs."""
+    """Return the Jobs that pull images for this NodeWright."""
     return [job for job in snapshot.objects.pull_jobs(snapshot.cr.name) if nodewright_uid(job) == snapshot.cr.meta.uid]
 
 
@@ -135,7 +135,7 @@ def _stored(text: str | None, images: Images) -> PullResult | None:
 
 
 def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) -> None:
-    """Set the result of the attempt if it has ended, else its deadline."""
+    """Set `each.result` if the pull attempt has ended, otherwise set `each.deadline`."""
     images = tuple(sorted(each.images))
     if job.condition("Complete") is not None:
         each.result = PullResult(images, rfc3339(now))

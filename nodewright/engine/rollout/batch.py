@@ -56,11 +56,13 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A compartment's decisions and batch state.
+    """The outcome of planning one compartment: a `Decision` for each node, and the new batch state.
 
-    `urgent` means that the batch state must be stored before another node is selected. `shared` has the decision for
-    those nodes of each `Cohort` that are not in `decisions`. `picked` names the newly selected nodes. They have no
-    order number yet, because order numbers are assigned across all compartments (ROL-14).
+    `decisions` has decisions for single nodes. Any other node gets the decision in `shared` for its `Cohort` (its group
+    of similar nodes). `urgent` means that the batch state must be stored before another node is selected.
+
+    `picked` names the newly selected nodes. Their positions in the rollout order are assigned afterwards, across
+    all compartments (ROL-14).
     """
 
     decisions: Mapping[str, Decision]
@@ -91,7 +93,7 @@ def decide(
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
 ) -> Result:
-    """Decide one compartment by itself, without MaintenancePolicies. The arguments are those of `begin`."""
+    """Plan the batch of one compartment, without MaintenancePolicies. The arguments are the same as for `begin`."""
     batch = begin(compartment, cohorts, state, common, turns=turns, busy=busy, refused=refused)
     batch.pick()
     return batch.finish()
@@ -111,8 +113,8 @@ def begin(
 
     The candidates, which could join the batch, are decided afterwards. `state` is the batch state from the status,
     corrected by each node's `Pick`. `turns` maps the nodes that must wait to their reasons. `busy` has the nodes with
-    writes in progress. `refused` has the nodes whose last write failed. Those come last, so that they do not block the
-    other nodes in every reconcile (LIF-4).
+    writes in progress. `refused` has the nodes whose last write failed. Such nodes are selected last, so that they do
+    not block the other nodes in every reconcile (LIF-4).
     """
     population = sum(len(cohort.nodes) for cohort in cohorts)
     if state.should_stop and not _can_stop(compartment):
@@ -158,7 +160,10 @@ _RECORDING = Reason(Code.EVALUATION, "the operator is recording the results of t
 
 
 class Batch:
-    """A batch that one reconcile fills: first with nodes in progress, then resuming nodes, then candidates."""
+    """One compartment's batch, while a reconcile decides which nodes are in it.
+
+    Nodes in progress are added first, then nodes that resume after a failure or a block, then new candidates.
+    """
 
     def __init__(
         self,
@@ -195,7 +200,10 @@ class Batch:
         self._gate = common.hold or (_RECORDING if evaluated or common.frozen else None)
 
     def work_on(self, cohorts: Sequence[Cohort]) -> None:
-        """Let the nodes in progress continue, except those that must now wait, as for another NodeWright (ROL-17)."""
+        """Let the nodes in progress continue, except those that a constraint now blocks.
+
+        For example, a node may have to wait for another NodeWright (ROL-17).
+        """
         self._decide(cohorts, _ACTIVE, out_of_turn=Role.FINISHING)
         # A pick does not wait for the list of the node's pods, so it may learn later that the node is new.
         for node in self.among(cohorts, self._common.new):
@@ -269,7 +277,7 @@ class Batch:
         self.slots += 1
 
     def finish(self) -> Result:
-        """Decide the remaining nodes. Call this after all nodes for the batch have been selected."""
+        """Record why each remaining node waits, and return the `Result`. Call this after the batch has been filled."""
         members, turns = self.members, self._turns
         closed = self.shut or self._full() or self._used_up()
         waits = _LATER if closed is None else Decision(Role.WAITING, None, closed)
@@ -290,7 +298,7 @@ class Batch:
 
     @property
     def largest_domain(self) -> int:
-        """The largest size to which the batch may grow, so that a `together` domain fits into it (BUD-6)."""
+        """The maximum size of the batch when it takes a whole domain whose nodes must start together (BUD-6)."""
         return sys.maxsize if self._compartment.unlimited else max(self._size, self._compartment.ceiling)
 
     @property
@@ -308,7 +316,7 @@ class Batch:
     def rejects(self, nodes: Sequence[NodeFacts], *, whole: bool = False) -> Reason | None:
         """Return why the batch cannot accept the candidate `nodes[0]` now, or None if it can.
 
-        With `whole`, `nodes` belong to one `together` domain, and the batch must accept all of them.
+        With `whole`, `nodes` must start together because they share a domain, and the batch must accept all of them.
         """
         if reason := self.shut or self._full() or (_LATER.reason if self._has_picked_enough() else None):
             return reason
@@ -325,13 +333,17 @@ class Batch:
         return budget_used_up(self._compartment.name, self.largest_domain, self.out_of_service.values())
 
     def takes_rest_of_domain(self) -> bool:
-        """Whether the running batch can accept one more node of a `together` domain that has partly started (BUD-7)."""
+        """Whether the running batch can accept another node of a domain that has only partly started (BUD-7).
+
+        This applies to domains whose nodes must start together (`topology.together`).
+        """
         return self._gate is None and not self.state.should_stop and self.slots + self.down < self.largest_domain
 
     def _with_denied(self, waits: Decision) -> Decision:
-        """Decide the candidates in `denied`, which wait for a reason of their own.
+        """Store a `Decision` for each candidate in `denied`, and return the decision for all remaining candidates.
 
-        To save work, the most frequent decision is not stored for each node. It is returned, for all to share.
+        `waits` is the decision for a candidate that has no reason of its own to wait. To save work, the most frequent
+        decision is the one that is returned, instead of being stored for each node.
         """
         groups: dict[Reason, list[Sequence[NodeFacts]]] = {}
         for nodes, reason in self.denied:
@@ -403,7 +415,7 @@ class Batch:
     def _raised(self) -> int:
         """Return the batch number for a node that joins or resumes.
 
-        If the current batch has already been evaluated, this begins the next batch (ROL-11).
+        If the result of the current batch has already been recorded, this begins the next batch (ROL-11).
         """
         if self.state.evaluated:
             raised = after(self.state.current_batch)
@@ -414,7 +426,7 @@ class Batch:
         return None if self._compartment.unlimited or self.slots + more < self._size else self._too_full()
 
     def _used_up(self, more: int = 0) -> Reason | None:
-        """Return why no further node may start because out-of-service nodes use the budget, or None (SAF-1, SAF-2)."""
+        """Return a reason to wait if out-of-service nodes leave no budget for another node, or None (SAF-1, SAF-2)."""
         compartment, down = self._compartment, len(self.out_of_service)
         if not down or compartment.unlimited or _can_stop(compartment):
             return None
@@ -439,10 +451,11 @@ class Batch:
 def _size(
     compartment: Compartment, state: BatchState, cohorts: Sequence[Cohort], current: CurrentBatch, population: int
 ) -> int:
-    """Return the size of the current batch, or of the next one if this one was evaluated (ROL-7, ROL-8).
+    """Return the size of the current batch, or of the next batch if the current one has finished (ROL-7, ROL-8).
 
-    The size is recomputed from the last evaluation and from the results of the nodes outside the batch. It cannot be
-    read from the status, because a batch may be recorded on its nodes before it appears there (LIF-2).
+    The size is recomputed from the result of the last finished batch and from the outcomes of the nodes outside the
+    current batch. It cannot be read from the status, because a batch may be recorded on its nodes before the status
+    shows it (LIF-2).
     """
     if compartment.strategy is None:
         return population if compartment.unlimited else compartment.ceiling
@@ -458,9 +471,10 @@ def _size(
 def _evaluate(
     compartment: Compartment, state: BatchState, members: Members, *, size: int, population: int
 ) -> BatchState | None:
-    """Evaluate a finished batch, and return the new batch state (ROL-11).
+    """Decide whether a finished batch succeeded or failed, and return the new batch state (ROL-11).
 
-    Return None if the batch was already evaluated, has a node in progress, or has a result that is not stored yet.
+    Return None if that was already decided, if a node of the batch is in progress, or if a node's result is
+    not stored yet.
     """
     if compartment.unlimited:
         return None  # nothing is batched (ROL-5)

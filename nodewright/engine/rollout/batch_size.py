@@ -13,7 +13,10 @@ WITHOUT_STRATEGY = FixedStrategy()
 
 @dataclass(frozen=True, slots=True)
 class BatchState:
-    """A compartment's `batchState` (CON-5). `last_batch_size` is the strategy's size for the last evaluated batch."""
+    """A compartment's `batchState` in the NodeWright's status (CON-5).
+
+    `last_batch_size` is the size that the strategy gave to the last finished batch.
+    """
 
     current_batch: int = 1
     evaluated: bool = False
@@ -30,7 +33,7 @@ class BatchState:
         return self == BatchState()
 
     def to_fields(self) -> dict[str, Any]:
-        """Return the state as it is published."""
+        """Return the batch state as the fields of `batchState` in the status."""
         return {
             "currentBatch": self.current_batch,
             "evaluated": self.evaluated,
@@ -44,7 +47,10 @@ class BatchState:
 
 
 def read_batch_state(fields: object, *, population: int) -> BatchState:
-    """Parse the published state, and correct values that are negative or would stall the rollout (LIF-1, ROL-12)."""
+    """Parse `batchState` from the status.
+
+    Correct values that are negative or would stall the rollout (LIF-1, ROL-12).
+    """
     if not isinstance(fields, Mapping):
         return BatchState()
 
@@ -67,7 +73,7 @@ def read_batch_state(fields: object, *, population: int) -> BatchState:
 
 
 def ceiling(*, population: int, percent: int | None, count: int | None) -> int:
-    """Return how many nodes a budget admits (ROL-5, ROL-7).
+    """Return how many of `population` nodes a budget of `percent` or `count` allows at a time (ROL-5, ROL-7).
 
     A percentage is rounded down, but allows at least one node unless `population` is 0.
     """
@@ -77,7 +83,7 @@ def ceiling(*, population: int, percent: int | None, count: int | None) -> int:
 
 
 def progress(*, processed: int, total: int) -> int:
-    """Percent of the compartment that is complete or erroring (ROL-8)."""
+    """Return the percentage of the compartment's nodes that have completed or failed (ROL-8)."""
     return processed * 100 // total if total else 100
 
 
@@ -98,7 +104,7 @@ def batch_size(strategy: FixedStrategy, state: BatchState, *, processed: int, to
 
 
 def _largest(strategy: FixedStrategy, state: BatchState, total: int) -> int:
-    """Return the largest size that this strategy could have given the last evaluated batch.
+    """Return the largest size that the last finished batch could have had under this strategy.
 
     The stored size can be larger if the strategy was changed or the status was edited.
     """

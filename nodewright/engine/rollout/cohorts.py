@@ -1,4 +1,4 @@
-"""Groups the selected nodes into cohorts: nodes that differ, for batching, only in name and order number.
+"""Groups nodes that the batch logic treats alike. Such a group is called a `Cohort`.
 
 Most nodes of a large cluster are complete, waiting, or in the same batch. To save time, the batch logic therefore makes
 one decision for each cohort instead of one for each node. A node moves to another cohort only when its `NodeFacts` or
@@ -23,7 +23,10 @@ PREFERENCE: Final = attrgetter("preference")
 
 
 class Traits(msgspec.Struct, frozen=True):
-    """Everything that determines a node's role in its batch. See `NodeFacts` for the fields of the same name."""
+    """The properties of a node that determine its role in a batch. Nodes with equal `Traits` form a `Cohort`.
+
+    Fields without a description are the same as in `NodeFacts`.
+    """
 
     matched: tuple[int, ...]
     """The indexes of the policy's compartments whose selector matches the node."""
@@ -50,7 +53,7 @@ class Cohort(msgspec.Struct, frozen=True, eq=False):
     traits: Traits
     nodes: dict[str, NodeFacts]
     orders: list[int]
-    """The sorted order numbers that the nodes will have once their writes in progress are stored."""
+    """The nodes' positions in the rollout order, sorted. Writes in progress count as already stored."""
     ranked: list[NodeFacts]
     """The nodes in the order in which they should start (ROL-13a). Empty if they may not start."""
 
@@ -61,11 +64,11 @@ class Cohort(msgspec.Struct, frozen=True, eq=False):
 
 
 class Cohorts:
-    """All selected nodes of one NodeWright, each in a `Cohort` of similar nodes. Kept between reconciles.
+    """Sorts all selected nodes of one NodeWright into `Cohort`s, groups of nodes that batches treat alike.
 
-    If `of` receives the same `facts` object as last time, it checks only the nodes in `renewed`. A caller that changes
-    a node's facts in place must therefore add the node's name to `renewed`. If `of` receives a different object, it
-    checks all nodes.
+    The groups are kept between reconciles. If `of` receives the same `facts` object as last time, it checks only the
+    nodes in `renewed`. A caller that changes a node's facts in place must therefore add the node's name to `renewed`.
+    If `of` receives a different object, it checks all nodes.
     """
 
     def __init__(self) -> None:
@@ -83,9 +86,10 @@ class Cohorts:
     def of(
         self, facts: Mapping[str, NodeFacts], policy: DeploymentPolicySpec | None, busy: Mapping[str, Pick | None]
     ) -> Self:
-        """Move each changed node to the `Cohort` that now fits it, and return `self`. See `Snapshot` for `busy`.
+        """Move each changed node to the `Cohort` that now fits it, and return `self`.
 
-        Do not keep the result: the next call changes it.
+        `busy` has the nodes with writes in progress, as in `Snapshot`. Do not keep the result: the next
+        call changes it.
         """
         if policy is not self._policy:
             self.by_node, self._facts, self._cohorts, self._source = {}, {}, {}, {}

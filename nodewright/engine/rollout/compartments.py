@@ -1,7 +1,7 @@
 """Assigns each node to a compartment by its labels (ROL-5 to ROL-7, ROL-12).
 
-A node whose labels change while it is in a batch stays in that batch. It moves to its new compartment after the batch
-has been evaluated.
+A node whose labels change while it is in a batch stays in that batch. The node moves to its new compartment once the
+batch has finished and its result is recorded.
 """
 
 from collections import Counter
@@ -48,7 +48,10 @@ class Layout:
         return self.of.get(cohort.traits.matched, DEFAULT_COMPARTMENT)
 
     def members(self, cohorts: Iterable[Cohort]) -> dict[str, list[NodeFacts]]:
-        """Return the nodes of each compartment by their labels, unordered. Empty compartments are included."""
+        """Return the nodes of each compartment, as assigned by node labels.
+
+        The lists are unordered. A compartment without nodes has an empty list.
+        """
         found: dict[str, list[NodeFacts]] = {name: [] for name in self.compartments}
         for cohort in cohorts:
             found[self.named(cohort)] += cohort.nodes.values()
@@ -87,7 +90,10 @@ def without_policy(spec: NodeWrightSpec, population: int) -> Layout:
 
 
 def by_policy(policy: DeploymentPolicySpec, cohorts: Iterable[Cohort]) -> Layout:
-    """Put each node in the safest compartment whose selector matches it, or in `__default__` (ROL-6)."""
+    """Assign each node to a compartment of the DeploymentPolicy, or to `__default__` if no selector matches (ROL-6).
+
+    If several compartments match a node, the most cautious one wins, as ordered by `_safety`.
+    """
     matched, reach, population = Counter[tuple[int, ...]](), Counter[int](), Counter[str]()
     for cohort in cohorts:
         matched[cohort.traits.matched] += len(cohort.nodes)
@@ -116,7 +122,10 @@ _SAFEST_FIRST: Mapping[StrategyKind | None, int] = {kind: rank for rank, kind in
 
 
 def _safety(compartment: PolicyCompartment, reach: int) -> tuple[int, int, str]:
-    """The sort key for compartments: strategy (fixed, linear, exponential, none), then ceiling, then name (ROL-6)."""
+    """Return a sort key that puts the most cautious compartment first (ROL-6).
+
+    Compartments are ordered by strategy (fixed, linear, exponential, none), then by budget, then by name.
+    """
     kind = compartment.strategy.kind if compartment.strategy is not None else None
     budget = compartment.budget
     admits = ceiling(population=reach, percent=budget.percent, count=budget.count)
@@ -149,7 +158,7 @@ def corrected(name: str, state: BatchState, cohorts: Iterable[Cohort], rollout: 
 
 
 def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> BatchState:
-    """Return the batch state with the completed and failed nodes counted afresh from each `Pick` (ROL-12)."""
+    """Return the batch state with its completed and failed nodes recounted from the nodes' `Pick`s (ROL-12)."""
     completed = failed = 0
     for cohort in members:
         pick = cohort.traits.pick
@@ -164,9 +173,10 @@ def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> Batch
 def homes(
     layout: Layout, cohorts: Iterable[Cohort], states: Mapping[str, BatchState], rollout: int
 ) -> dict[str, list[Cohort]]:
-    """Return the nodes that each compartment's batch has to decide.
+    """Return, by compartment, the groups of nodes that the compartment's batch is responsible for.
 
-    Nodes are assigned by their labels. A relabelled node stays with its batch until that is evaluated (ROL-12).
+    Nodes are assigned by their labels. But if a node's labels change during a batch, the node stays in that batch's
+    compartment until the result of the batch is recorded (ROL-12).
     """
     found: dict[str, list[Cohort]] = {name: [] for name in layout.compartments}
     for cohort in cohorts:

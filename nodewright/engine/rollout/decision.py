@@ -1,4 +1,4 @@
-"""What one node may do in a reconcile (ROL-10, ROL-13)."""
+"""Defines `Decision`, which says what one node may do in a reconcile (ROL-10, ROL-13)."""
 
 from enum import Enum, auto
 
@@ -38,13 +38,16 @@ class Decision(msgspec.Struct, frozen=True, gc=False):
 
 
 def busy_decision(pick: Pick | None) -> Decision:
-    """Return the decision for a node with writes in progress. `pick` is its `Pick` once those are stored."""
+    """Return the decision for a node that still has writes in progress.
+
+    `pick` is the `Pick` that the node will have once the writes are stored.
+    """
     working = pick is not None and not pick.over and not pick.outcome
     return Decision(Role.BUSY if working else Role.FINISHING, pick)
 
 
 def definite_decision(node: NodeFacts, pick: Pick) -> Decision:
-    """Return the decision that records in the node's `Pick` that it completed, failed or is blocked (ROL-13)."""
+    """Return a decision that stores the node's outcome (complete, failed or blocked) in its `Pick` (ROL-13)."""
     if node.outcome is None or node.outcome is Outcome.COMPLETE:
         return Decision(Role.DONE, completed(pick))
     if pick.outcome == "erroring" and node.unavailable:

@@ -1,7 +1,8 @@
-"""Combines the decisions of all compartments of a NodeWright, and assigns the nodes' order numbers (ROL-14).
+"""Combines the decisions of all compartments, and numbers the nodes in rollout order (ROL-14).
 
-If the DeploymentPolicy is missing or invalid, nothing new starts and no batch is evaluated (ROL-16). The batch state
-and `packageList` in the status then stay unchanged, so a change of packages is still detected once the policy is fixed.
+If the DeploymentPolicy is missing or invalid, nothing new starts and no batch result is recorded (ROL-16). The
+batch state and `packageList` in the status then stay unchanged, so a change of packages is still detected once the
+policy is fixed.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -23,10 +24,10 @@ from nodewright.model.reason import Reason
 
 @dataclass(frozen=True, slots=True)
 class Decisions:
-    """The decision for each selected node.
+    """Maps the name of each selected node to its `Decision`.
 
-    A node's entry in `own` applies if it has one. Otherwise the entry of its `Cohort` in `shared` applies. The object
-    is valid only until the cohorts are next updated.
+    `own` has decisions for single nodes. Any other node gets the decision in `shared` for its `Cohort` (its group of
+    similar nodes). The object is valid only until these groups are next updated.
     """
 
     own: Mapping[str, Decision] = field(default_factory=dict)
@@ -52,8 +53,9 @@ class Decisions:
 class Decided:
     """What every selected node may do, and the batches of each compartment.
 
-    `before` is the rollout at the start of the reconcile. `obstacle` is why there is no usable policy (ROL-16), in
-    which case there are no compartments. `labelled` has each compartment's nodes by label.
+    `before` is the state of the rollout at the start of the reconcile. `obstacle` is set if the DeploymentPolicy is
+    missing or invalid (ROL-16), in which case there are no compartments. `labelled` has the nodes of each compartment,
+    as assigned by node labels.
     """
 
     before: Rollout
@@ -64,16 +66,19 @@ class Decided:
     obstacle: Reason | None = None
     demand: Demand = ()
     shortages: tuple[Shortage, ...] = ()
-    """The MaintenancePolicy limits that nodes wait for. `demand` is the capacity that they need (BUD-9, BUD-12)."""
+    """The MaintenancePolicy limits that keep nodes waiting (BUD-12). `demand` lists these waiting nodes (BUD-9)."""
 
     @property
     def urgent(self) -> bool:
-        """Whether a batch was just evaluated. The result must be stored before another node is selected."""
+        """Whether this reconcile recorded the result of a batch. No node is selected until that result is stored."""
         return any(result.urgent for result in self.results.values())
 
     @property
     def starting(self) -> bool:
-        """Whether this reconcile resets the batch state for a new rollout. The next one selects nodes (ROL-15)."""
+        """Whether this reconcile resets the batch state for a new rollout.
+
+        If so, no node is selected until the next reconcile (ROL-15).
+        """
         return self.before.pending and self.obstacle is None
 
     @property
@@ -88,7 +93,7 @@ class Decided:
 
     @property
     def at_start(self) -> bool:
-        """Whether the batch state of every compartment is as when a rollout begins (ROL-15)."""
+        """Whether every compartment still has its initial batch state (ROL-15)."""
         return all(result.state.at_start for result in self.results.values())
 
 
@@ -102,7 +107,10 @@ def decide_all(
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
 ) -> Decided:
-    """Decide the batches of all compartments. Newly selected nodes get order numbers in order of their names."""
+    """Decide the batches of all compartments.
+
+    Newly selected nodes get the next positions in the rollout order, sorted by node name.
+    """
     population = sum(len(cohort.nodes) for cohort in cohorts)
     states = {
         name: corrected(
@@ -152,9 +160,9 @@ def _number(decisions: dict[str, Decision], picked: Iterable[str], order: int) -
 def hold_all(
     facts: Mapping[str, NodeFacts], before: Rollout, reason: Reason, *, busy: Mapping[str, Pick | None]
 ) -> Decided:
-    """Decide all nodes while the DeploymentPolicy is missing or invalid (ROL-16).
+    """Return the decision for every node while the DeploymentPolicy is missing or invalid (ROL-16).
 
-    Running stages continue, but no stage starts and no batch is evaluated.
+    Running stages continue, but no stage starts and no batch result is recorded.
     """
     decisions: dict[str, Decision] = {}
     for value in facts.values():

@@ -33,7 +33,7 @@ def with_returns(
 ) -> Decided:
     """Return the decisions, updated for nodes that leave their batch (`give_back`) or pause in it (`parked`).
 
-    This includes the nodes for which a previous reconcile began either change.
+    This also handles the nodes that began to leave or pause in a previous reconcile.
     """
     marked = (each for each in cohorts if (pick := each.traits.pick) and (pick.returned or pick.parked))
     changed = {}

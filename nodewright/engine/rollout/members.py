@@ -87,7 +87,7 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
 
 
 def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
-    """Count nodes with writes in progress. Their outcome does not count until the writes are stored."""
+    """Add nodes that have writes in progress to `members`. Their outcome counts only once the writes are stored."""
     pick, nodes = cohort.traits.coming, cohort.nodes.values()
     members.busy += nodes
     if pick is not None and not pick.over and not pick.outcome:

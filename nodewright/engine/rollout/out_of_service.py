@@ -11,17 +11,20 @@ _NAMES_SHOWN = 10
 
 
 def has_failed(node: NodeFacts) -> bool:
-    """Whether a stage or the drain has failed permanently. The node's `Pick` records that until the node resumes."""
+    """Whether a stage or the drain has failed permanently on the node.
+
+    The failure stays recorded in the node's `Pick` annotation until the node resumes.
+    """
     return (
         node.failed or node.outcome is Outcome.ERRORING or (node.pick is not None and node.pick.outcome == "erroring")
     )
 
 
 def is_out_of_service(node: NodeFacts) -> bool:
-    """Whether the node counts against the budget even while no work is in progress on it.
+    """Whether the node is cordoned or not Ready after a failure, so that it keeps counting against the budget.
 
-    That includes a node that came back from its reboot with a taint. It has not failed, but a package that breaks the
-    network would otherwise take down one node after another.
+    This also covers a node that stays unavailable after a reboot, before `post-interrupt` has succeeded. Such a node
+    has not failed, but if it did not count, a package that breaks the network would take down one node after another.
     """
     return node.unavailable and not node.complete and (has_failed(node) or node.unverified_reboot)
 

@@ -1,7 +1,7 @@
-"""The order of NodeWrights on a node: by priority, then by name (ROL-17, ROL-18).
+"""Decides the order in which NodeWrights run on a node: by priority, then by name (ROL-17, ROL-18).
 
-A *predecessor* is a NodeWright that is ahead in this order. Its node state, not its Jobs, shows whether it is complete
-on a node. If the predecessor is being deleted, its Jobs on the node must also have ended.
+A *predecessor* is a NodeWright that is ahead in this order. Whether a predecessor is complete on a node is read from
+the node state, not from Jobs. If the predecessor is being deleted, its Jobs on the node must also have ended.
 """
 
 from collections.abc import Callable, Mapping
@@ -34,7 +34,10 @@ def is_paused(cr: CR) -> bool:
 
 
 def suspends_jobs(cr: CR) -> bool:
-    """Whether the NodeWright's Jobs are suspended: by `pause`, with or without `disable` (ROL-18, JOB-16)."""
+    """Whether the NodeWright's Jobs must be suspended because it has the pause annotation (ROL-18, JOB-16).
+
+    Unlike `is_paused`, this is true even if the NodeWright is also disabled.
+    """
     return cr.meta.annotations.get(keys.PAUSE) == "true"
 
 
@@ -83,7 +86,10 @@ def complete_by_state(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
 
 
 def is_soaking(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
-    """Whether the node has only its soak left. The runtime-required taint is removed before the soak (HLT-3)."""
+    """Whether the node has completed its packages and is in the soak period of its health checks.
+
+    The runtime-required taint is removed before the soak (HLT-3).
+    """
     health = health_of(cr, node) if spec.health is not None else None
     return health is not None and health.phase is Phase.SOAKING and _has_packages(cr, spec, node)
 
@@ -120,9 +126,10 @@ Completeness = Callable[[CR, NodeWrightSpec, Node], bool]
 
 
 class KeptTurns:
-    """Caches which nodes wait for a predecessor. A result stays until its Node or a predecessor changes.
+    """Caches which nodes must wait for a predecessor (a NodeWright that runs first).
 
-    `asked` has every node with a cached result. `held` has the nodes that must wait, with their reasons.
+    A node's result is valid until the Node or a predecessor changes. `asked` has every node with a cached result.
+    `held` has the nodes that must wait, with their reasons.
     """
 
     def __init__(self) -> None:
@@ -131,7 +138,10 @@ class KeptTurns:
         self.held: dict[str, Reason] = {}
 
     def under(self, predecessors: list[tuple[CR, NodeWrightSpec]], nodes: int) -> None:
-        """Drop outdated results. Drop all while a predecessor is being deleted, because its Jobs then matter too."""
+        """Clear the cache if the predecessors have changed, or if many nodes were deleted.
+
+        Also clear it while a predecessor is being deleted, because the results then depend on that predecessor's Jobs.
+        """
         seen = [seen_by_others(cr) for cr, _ in predecessors]
         is_crowded = len(self.asked) > 2 * nodes  # deleted nodes leave their results behind
         if seen != self._predecessors or is_crowded or any(is_deleting(cr) for cr, _ in predecessors):
@@ -151,7 +161,7 @@ class Turn:
 
     @cached_property
     def barrier(self) -> Reason | None:
-        """Why all nodes wait for an incomplete predecessor that has `sequencing: all`, or None if they do not."""
+        """The reason why all nodes must wait, if a predecessor with `sequencing: all` is incomplete. Otherwise None."""
         barriers = [
             (cr, spec) for cr, spec in self._predecessors if spec.sequencing is Sequencing.ALL and not is_deleting(cr)
         ]
@@ -200,7 +210,7 @@ def _past(
 
 
 def has_to_uninstall(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
-    """Whether a deletion has something to uninstall on the node (CHG-11)."""
+    """Whether the node has a package that must be uninstalled when the NodeWright is deleted (CHG-11)."""
     wanted = {name for name, package in spec.packages.items() if package.uninstall.enabled}
     if not wanted:
         return False

@@ -11,7 +11,7 @@ from nodewright.model.node_plan import ConfigMapWrite
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """The failed nodes, halt and pending approvals of the current revision's rollout."""
+    """The health of the current revision's rollout: failed nodes, whether it is halted, and pending approvals."""
 
     record: HealthRecord
     is_stored: bool
@@ -28,7 +28,10 @@ def is_present(uid: str, failed: FailedNode, facts: Mapping[str, NodeFacts]) -> 
 
 
 def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
-    """Whether the node must wait during a halt or for an approval. A failed node may still be retried (HLT-8)."""
+    """Whether the node must wait if the rollout is halted or needs an approval.
+
+    False for a failed node, which may still be retried (HLT-8).
+    """
     if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
         return False
     pick = node.pick

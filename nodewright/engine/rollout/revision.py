@@ -1,4 +1,7 @@
-"""The revision identifies the packages that a node would get now (HLT-2). Failures and approvals are per revision."""
+"""Computes the revision, a digest of the package versions and configurations that are being rolled out (HLT-2).
+
+Failures and approvals apply to one revision.
+"""
 
 import hashlib
 from collections.abc import Mapping

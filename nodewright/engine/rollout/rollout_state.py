@@ -1,6 +1,7 @@
-"""Reads the rollout number, order offset, batch state and `packageList` from a NodeWright's status (LIF-1).
+"""Reads the state of the current rollout from a NodeWright's status (LIF-1).
 
-The status may lag behind the nodes, so a new order number is also higher than those in the nodes' `Pick` annotations.
+Each node that is selected for a batch gets an *order number*, its position in the rollout order. The status may lag
+behind the nodes, so the next order number is also chosen higher than any in the nodes' `Pick` annotations.
 """
 
 import math
@@ -46,8 +47,9 @@ def read_rollout(
 ) -> Rollout:
     """Read the rollout from the status and from each node's `Pick`, including a `Pick` that is being written.
 
-    `resets` is whether the batch state is reset when `packageList` changes or the rollout completes. See `Snapshot` for
-    `given`. `leaving` has the `Pick` of each deselected node, and only the numbers in it are used.
+    `resets` is true if the batch state must be reset when `packageList` changes or the rollout completes. See
+    `Snapshot` for `given`. `leaving` has the `Pick` of each deselected node, so that its rollout number and order
+    number are not reused.
     """
     number = _number(published.get("rollout"))
     picks = [(p, cohort) for cohort in cohorts if (p := cohort.traits.coming or cohort.traits.pick) is not None]
@@ -98,9 +100,9 @@ def last_rollout(published: Mapping[str, Any]) -> float:
 
 
 def is_published(published: Mapping[str, Any], pick: Pick) -> bool:
-    """Whether the status records the order number of the `Pick` as used (ROL-14).
+    """Whether the status already records that the node's position in the rollout order is taken (ROL-14).
 
-    The `Pick` can then be removed from its node without the number being assigned a second time.
+    If so, the `Pick` can be removed from its node, and no other node will get the same position.
     """
     if _number(published.get("rollout")) != pick.rollout:
         return _number(published.get("rollout")) > pick.rollout

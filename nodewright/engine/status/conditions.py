@@ -1,6 +1,6 @@
 """Merges the conditions that apply now with those already in an object's status (ROL-22, ROL-23a).
 
-A transition time changes only when the condition's status does. A condition that was never true is absent.
+`lastTransitionTime` changes only when the condition's status changes. A condition that has never been true is left out.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -56,7 +56,10 @@ def merge(published: object, wanted: Iterable[Wanted], *, generation: int, now: 
 
 
 def _kept(old: Mapping[str, Any], generation: int) -> dict[str, Any]:
-    """Return one of the operator's conditions that stays False. Shorten its message, which anyone can edit."""
+    """Return a copy of an operator condition that stays False, updated to the current generation.
+
+    The message is shortened, because a user may have edited it to any length.
+    """
     message = old.get("message")
     short = {"message": shorten(message, LONGEST_MESSAGE)} if isinstance(message, str) else {}
     return {**old, **short, "observedGeneration": generation}
@@ -88,14 +91,17 @@ def _condition(old: Mapping[str, Any] | None, each: Wanted, generation: int, now
 
 
 def names_or_count(names: Sequence[str], noun: str) -> str:
-    """Return up to ten names, or only their number if there are more (ROL-2)."""
+    """Return a phrase such as "nodes a, b", or just "12 nodes" if there are more than ten names (ROL-2)."""
     if len(names) > NAMES_SHOWN:
         return f"{len(names)} {noun}s"
     return f"{noun}{'s' if len(names) > 1 else ''} {', '.join(sorted(names))}"
 
 
 def first_names(names: Sequence[str], noun: str) -> str:
-    """Return the first ten names, and the total if there are more. For items that need attention (LIF-4, ROL-3)."""
+    """Return a phrase such as "nodes a, b". With more than ten names, give the total and the first ten.
+
+    Use this instead of `names_or_count` if the user has to act on the named objects (LIF-4, ROL-3).
+    """
     if len(names) <= NAMES_SHOWN:
         return names_or_count(names, noun)
     shown = ", ".join(sorted(names)[:NAMES_SHOWN])

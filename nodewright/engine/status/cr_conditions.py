@@ -42,7 +42,7 @@ _READY_REASON = {
 
 
 def ready_message(result: PassResult) -> str:
-    """Return the message of `Ready`: the number and names of the complete nodes, then of each other Status (ROL-22)."""
+    """Return the message of the `Ready` condition, which counts and names the nodes in each status (ROL-22)."""
     parts = buckets(result)
     complete = parts.pop("complete")
     text = f"{len(complete)}/{len(result.outcomes)} nodes complete{_listed(complete)}"
@@ -105,8 +105,8 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
 def _skipped(result: PassResult) -> list[str]:
     """Return the packages that are marked for uninstall but were never on any node (CHG-10).
 
-    The list is computed when the spec changes, and is then read back from the published condition. It cannot be
-    recomputed later: a package that was really uninstalled is also on no node, and its Jobs are eventually deleted.
+    The list is computed when the spec changes. After that, it is read back from the `PackageSkipped` condition. It
+    cannot be recomputed, because a package that was really uninstalled looks the same once its Jobs are deleted.
     """
     if result.scope.deleting:
         return []
@@ -125,7 +125,10 @@ def _skipped(result: PassResult) -> list[str]:
 
 
 def _told_skipped(message: str) -> frozenset[str]:
-    """Return the packages that a published message names. The text before the colon differs between releases."""
+    """Parse the package names from the message of the `PackageSkipped` condition.
+
+    The text before the colon is ignored, because it differs between releases.
+    """
     return frozenset(message.partition(": ")[2].partition(";")[0].split(", "))
 
 
@@ -204,7 +207,7 @@ def _tainted(result: PassResult, names: list[str]) -> str:
 def _stays_stopped(result: PassResult) -> bool:
     """Whether `RolloutStopped` must stay True while the DeploymentPolicy is missing or invalid.
 
-    The batch state cannot be recomputed then, so the one in the status still applies (ROL-16).
+    Without a policy the batch state cannot be recomputed, so the batch state in the status still applies (ROL-16).
     """
     statuses = result.cr.published.get("compartmentStatuses")
     shown = (
@@ -292,9 +295,10 @@ def _budget_used_up(result: PassResult) -> str:
 
 
 def _without_configmaps(result: PassResult) -> Wanted | None:
-    """Return `Stalled` if a ConfigMap cannot be written, otherwise None.
+    """Return a `Stalled` condition if a ConfigMap cannot be written, otherwise None.
 
-    A name that another owner uses (CON-16, CON-16a) is reported before a rejection by the API server (CHG-5a).
+    If one ConfigMap has another owner (CON-16, CON-16a) and the API server rejected a different one (CHG-5a), the
+    condition reports the first.
     """
     taken = _ways_out(result, Code.CONFIG_TAKEN)
     if taken:
@@ -309,7 +313,7 @@ def _ways_out(result: PassResult, code: Code) -> str:
 
 
 def _may_move(outcome: NodeOutcome) -> bool:
-    """Whether the node is in progress or will start by itself. A budget of zero needs user action (ROL-5)."""
+    """Whether the node is in progress, or will start without user action. With a budget of zero it will not (ROL-5)."""
     if outcome.status is Status.WAITING:
         return outcome.reason is None or outcome.reason.code is not Code.BUDGET_ZERO
     return outcome.status is Status.IN_PROGRESS
@@ -359,10 +363,10 @@ def _whose(packages: Mapping[str, set[str]]) -> str:
 
 
 def _halted(result: PassResult) -> Wanted | None:
-    """Return `Stalled` if every node in progress is stuck. If no node is in progress, check the waiting nodes.
+    """Return a `Stalled` condition if every node in progress is stuck, otherwise None.
 
-    A node is stuck if its kubelet has not responded for the stage timeout (JOB-15b), or if the API server has rejected
-    its writes for a minute.
+    If no node is in progress, the same test applies to the waiting nodes. A node is stuck if its kubelet has not
+    responded for the stage timeout (JOB-15b), or if the API server has rejected its writes for a minute.
     """
     settings, now = result.scope.settings, result.now
     away = {t.node for t in result.stage_warnings if t.code is Code.UNRESPONSIVE and stalls_at(t, settings) <= now}

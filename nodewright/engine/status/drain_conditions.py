@@ -23,8 +23,9 @@ def drain_conditions(
 ) -> Iterator[Wanted]:
     """Yield the conditions `Blocked` and `DrainBlocked`, if they apply.
 
-    `Blocked` reports an uninstalled dependency or, if there is none, protected pods. `shown` is the `Blocked` condition
-    in the current status. After the operator restarts, `shown` is repeated until the protected pods have been listed.
+    `Blocked` reports an uninstalled dependency or, if there is none, protected pods. `shown` is the `Blocked`
+    condition in the current status. After the operator restarts, that condition stays unchanged until the protected
+    pods have been listed.
     """
     if uninstalled:
         why = "; ".join(sorted(set(chain(*uninstalled.values())))[:_PODS_SHOWN])
@@ -41,12 +42,15 @@ def drain_conditions(
 def drain_lists(
     drains: Mapping[str, Drain], protected: Mapping[str, tuple[WorkloadPod, ...]]
 ) -> dict[str, Sequence[str]]:
-    """Return the nodes that `DrainBlocked` and `Blocked` are about, to log them if they are many (INT-8, ROL-22)."""
+    """Return the full lists of nodes for the conditions `DrainBlocked` and `Blocked` (INT-8, ROL-22).
+
+    A list that is too long for the condition's message is written to the log.
+    """
     return {"blocked draining": sorted(_blocked(drains)), "held by protected pods": sorted(protected)}
 
 
 def is_held(shown: Mapping[str, Any]) -> bool:
-    """Whether `Blocked` was published for protected pods."""
+    """Whether `shown`, the current `Blocked` condition, is True because of protected pods."""
     return shown.get("status") == "True" and shown.get("reason") == HELD
 
 
@@ -75,7 +79,10 @@ def _drain_blocked(blocked: Mapping[str, tuple[BlockingPod, ...]], total: int) -
 
 
 def _cause(pod: BlockingPod) -> str:
-    """Return why the pod is still on the node. After a timeout, name the timeout first: retries have ended (SAF-15)."""
+    """Return why the pod is still on the node.
+
+    If the drain has timed out, the text says so first, because the eviction is no longer retried (SAF-15).
+    """
     return f"the drain timed out (drainConfig.timeout), {pod.message}" if pod.reason == TIMED_OUT else pod.message
 
 

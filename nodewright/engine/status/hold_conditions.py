@@ -1,4 +1,4 @@
-"""Chooses among the conditions that constraints ask for: a NodeWright has one `Waiting` and one `Stalled`."""
+"""Chooses which of the constraints' conditions to publish, since a status has only one condition of each type."""
 
 from collections.abc import Iterator
 
@@ -9,9 +9,9 @@ from nodewright.engine.status.pass_result import PassResult
 
 
 def hold_conditions(result: PassResult) -> Iterator[Wanted]:
-    """Yield the conditions that the constraints ask for, except `Stalled`, and at most one of each type.
+    """Yield at most one condition of each type from those that the constraints produced, leaving out `Stalled`.
 
-    For `Waiting`, this is the condition whose reason the most nodes show. For other types, it is the first one.
+    For `Waiting`, choose the condition whose reason applies to the most nodes. For other types, choose the first.
     """
     waiting = [each for each in result.holds if each.type == "Waiting" and _held(result, each)]
     if waiting:
@@ -21,7 +21,7 @@ def hold_conditions(result: PassResult) -> Iterator[Wanted]:
 
 
 def stalled_by_hold(result: PassResult) -> Wanted | None:
-    """Return the first `Stalled` that a constraint asks for and that applies."""
+    """Return the first `Stalled` condition from the constraints that applies now, or None."""
     asked = (each for each in result.holds if each.type == "Stalled")
     return next((_wanted(each) for each in asked if not each.when_idle or _is_all_that_is_left(result, each)), None)
 
@@ -32,7 +32,7 @@ def _is_all_that_is_left(result: PassResult, condition: HoldCondition) -> bool:
 
 
 def _held(result: PassResult, condition: HoldCondition) -> int:
-    """Count the nodes that show the condition's reason."""
+    """Count the nodes that wait for the reason given in this condition."""
     return sum(count for code, count in result.outcomes.reasons.items() if code.value == condition.reason)
 
 

@@ -62,7 +62,7 @@ class PassResult:
     stage_warnings: tuple[StageWarning, ...]
     revision: str = ""
     holds: tuple[HoldCondition, ...] = ()
-    """The conditions that the constraints ask for, to report why nodes wait."""
+    """The conditions that the constraints produced to report why nodes wait."""
     foreign: tuple[Reason, ...] = ()
     """The node metadata ConfigMaps whose names are taken by another owner (CHG-13)."""
     untainted: Mapping[str, str] = field(default_factory=dict)
@@ -70,19 +70,19 @@ class PassResult:
     boot_ids: Mapping[str, str] = field(default_factory=dict)
     """The boot ID under which each node's work was done, if reboots are tracked (RTR-5)."""
     policy_obstacle: Reason | None = None
-    """Why the DeploymentPolicy is unusable. Compartments then stay as published (ROL-16)."""
+    """Why the DeploymentPolicy is unusable. If set, `compartmentStatuses` in the status stays unchanged (ROL-16)."""
     drains: Mapping[str, Drain] = field(default_factory=dict)
     protected: Mapping[str, tuple[WorkloadPod, ...]] | None = field(default_factory=dict)
     """The protected pods that block, or will block, each node's drain (INT-4). None until the pods are listed."""
     changes: Mapping[str, Change] = field(default_factory=dict)
     landed: tuple[Change, ...] = ()
-    """Configuration changes that are pending, and those that this reconcile applies (CHG-1)."""
+    """The configuration changes that this reconcile applies. `changes` has all pending changes (CHG-1)."""
     deletion: tuple[Wanted, ...] = ()
     """What a deletion waits for (CHG-12)."""
 
 
 def buckets(result: PassResult) -> dict[str, list[str]]:
-    """The sorted node names by Status, as the message of `Ready` lists them (ROL-22)."""
+    """Return the sorted node names for each node status, in the order of the `Ready` condition's message (ROL-22)."""
     by_status: dict[Status, list[str]] = {}
     for name in sorted(result.outcomes):
         by_status.setdefault(result.outcomes[name].status, []).append(name)

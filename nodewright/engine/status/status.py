@@ -1,4 +1,4 @@
-"""Builds the status of a NodeWright: its Status, conditions and nodes (ROL-21 to ROL-24, CON-5, CON-6).
+"""Builds the `status` of a NodeWright: its overall state, conditions and nodes (ROL-21 to ROL-24, CON-5, CON-6).
 
 `build_status` costs O(nodes), so it is called only when the status may be written. It does not modify its input.
 """
@@ -29,10 +29,11 @@ from nodewright.model.reason import Code
 def cr_status(
     seen: Collection[Status], *, mode: Mode, barrier: bool, policy_missing: bool = False, invalid: bool = False
 ) -> Status:
-    """Return the Status of the NodeWright, given the Status of its nodes (ROL-21).
+    """Return the NodeWright's overall `Status`, given the `Status` of its nodes (ROL-21).
 
-    The result is `complete` if all nodes are complete. Otherwise it is `paused` or `disabled` if the NodeWright is, and
-    else the most significant Status among the nodes.
+    The result is `complete` if all nodes are complete. Otherwise a paused or disabled NodeWright is
+    `paused` or `disabled`. Any other NodeWright gets the first of these that some node has: `in_progress`,
+    `erroring`, `blocked`, `waiting`.
 
     An unreadable spec or a missing policy gives `blocked`, even if all nodes are complete.
     """
@@ -53,7 +54,10 @@ def cr_status(
 
 
 class Whole(NamedTuple):
-    """The status without conditions and before truncation, and the parts that could not be built."""
+    """The NodeWright's status before conditions are added and before it is truncated.
+
+    `unbuilt` names the parts that are missing because building them raised an error.
+    """
 
     fields: Mapping[str, Any]
     unbuilt: Sequence[str]
@@ -66,9 +70,10 @@ def whole_status(result: PassResult) -> Whole:
 
 
 def build_status(result: PassResult, whole: Whole | None = None) -> dict[str, Any]:
-    """Return the status as JSON values, small enough for etcd (CON-6). Pass `whole` if it is already built.
+    """Return the status as JSON values, small enough for etcd (CON-6).
 
-    Parts that are too large or cannot be built are omitted and named in `StatusTruncated` (LIF-4b).
+    Pass the result of `whole_status` as `whole` to avoid building it twice. Parts that are too large or cannot be built
+    are omitted and named in `StatusTruncated` (LIF-4b).
     """
     whole = whole or whole_status(result)
     fields, left_out = dict(whole.fields), list(whole.unbuilt)
@@ -83,7 +88,10 @@ def build_status(result: PassResult, whole: Whole | None = None) -> dict[str, An
 
 
 def least_status(result: PassResult) -> dict[str, Any]:
-    """Return the status without the per-node maps, for an API server that still rejects it as too large (LIF-4b)."""
+    """Return a minimal status without the per-node maps.
+
+    Use it if the API server rejects even the truncated status as too large (LIF-4b).
+    """
     fields = _fields(result) | {name: {} for name in ("nodeStatus", "nodeState", "nodePriority", "nodeOrder")}
     why = Wanted("StatusTruncated", "the API server rejected the full status, so the per-node maps are left out")
     wanted = [*wanted_conditions(result), why]
@@ -152,8 +160,8 @@ def _fields(result: PassResult) -> dict[str, Any]:
 def _picks(result: PassResult, outcomes: Iterable[tuple[str, NodeOutcome]]) -> dict[str, Pick]:
     """Return the `Pick` that each incomplete node will have after this reconcile.
 
-    For a node that cannot be updated (ROL-20a), return its stored pick. A planned pick would have a new time on each
-    attempt, so the status would keep changing.
+    For a node that cannot be updated (ROL-20a), return the `Pick` that is stored on the Node. The planned `Pick` has a
+    new timestamp on each attempt, so using it would change the status every time.
     """
     picks, unwritten = dict[str, Pick](), Code.WRITE_FAILED
     for name, outcome in outcomes:

@@ -2,9 +2,9 @@
 
 The plan reports why the NodeWright waits, and changes no node.
 
-While the NodeWright mirrors a Skyhook, the ConfigMaps of its packages are kept up to date. The legacy operator does not
-record which configuration a package ran with. Only these ConfigMaps can therefore show that the configuration has
-changed, even if it changes before the takeover (CHG-1).
+While the NodeWright is the copy of a Skyhook, the ConfigMaps of its packages are kept up to date. The legacy operator
+does not record which configuration a package ran with, so these ConfigMaps are the only way to detect a configuration
+change, even one made before this operator takes over (CHG-1).
 """
 
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ from nodewright.workloads.configmaps import differs, package_configmap
 
 
 def plan_untouched(snapshot: Snapshot, reason: Reason, settings: PlanSettings, now: float) -> Plan:
-    """Return a plan with only the status and the ConfigMaps. The published status of nodes is kept."""
+    """Return a plan that writes only the NodeWright's status and ConfigMaps. The per-node fields stay unchanged."""
     cr = snapshot.cr
     status = _status(cr)
 
@@ -54,7 +54,7 @@ def _configmaps(snapshot: Snapshot, settings: PlanSettings) -> Iterator[ConfigMa
 
 
 def _status(cr: CR) -> Status:
-    """Return the Status. Disabled and paused take precedence over waiting (ROL-21)."""
+    """Return `disabled` or `paused` if the NodeWright has that annotation, otherwise `waiting` (ROL-21)."""
     if predecessors.is_disabled(cr):
         return Status.DISABLED
     return Status.PAUSED if predecessors.is_paused(cr) else Status.WAITING

@@ -17,12 +17,12 @@ from nodewright.model.reason import Code
 from nodewright.model.texts import shorten
 
 Key = tuple[str, str, str]
-"""Identifies a Warning while its cause lasts."""
+"""Identifies a Warning event, so that the event is emitted only once while its cause lasts."""
 Reported = set[Key]
 
 
 def announce(reported: Reported, result: PassResult) -> tuple[Event, ...]:
-    """Return the events to emit now: those whose cause is new and was not reported before the operator restarted."""
+    """Return the events to emit now. Skip any that this operator process or a previous one has already emitted."""
     active = active_warnings(result)
     recall(reported, result, active)
     return fresh(reported, active)
@@ -34,7 +34,10 @@ def recall(reported: Reported, result: PassResult, active: Mapping[Key, Event]) 
 
 
 def _is_shown(result: PassResult, key: Key, event: Event) -> bool:
-    """Whether a published condition reports the cause, so the event was already emitted (INT-4, JOB-14, JOB-15b)."""
+    """Whether a condition in the status already reports the event's cause.
+
+    If so, the event was emitted when that condition was set (INT-4, JOB-14, JOB-15b).
+    """
     if key == (HELD, "", ""):
         return is_held(condition_of(result.cr.published, "Blocked"))
     if key[0] not in (Code.IMAGE_PULL, Code.UNRESPONSIVE):
@@ -72,7 +75,7 @@ def fresh(reported: Reported, active: Mapping[Key, Event]) -> tuple[Event, ...]:
 
 
 def stage_warning_events(stage_warnings: Iterable[StageWarning]) -> dict[Key, Event]:
-    """Return the events of the stage warnings that are not silent."""
+    """Return a Warning event for each `StageWarning` that does not have `silent` set."""
     return {
         (t.code.value, t.node, t.key): Event(
             EventType.WARNING, t.code.value, t.action, t.text, series=f"{t.node} {t.key}"
@@ -137,9 +140,9 @@ def _changes(result: PassResult) -> dict[Key, Event]:
 
 
 def _removed_compartments(result: PassResult) -> dict[Key, Event]:
-    """Return a Warning for each compartment that was removed from the DeploymentPolicy after it had started.
+    """Return a Warning for each compartment that was removed from the DeploymentPolicy during a rollout.
 
-    Its batch state is lost, including whether it had stopped after failures (ROL-12).
+    The compartment's batch state is lost, including whether the compartment had stopped after failures (ROL-12).
     """
     published = result.cr.published.get("compartmentStatuses")
     if result.policy_obstacle is not None or result.scope.deleting or not isinstance(published, Mapping):
@@ -182,7 +185,7 @@ def _untainted(result: PassResult) -> dict[Key, Event]:
 
 
 def _jobs(result: PassResult, outcomes: Mapping[str, NodeOutcome]) -> dict[Key, Event]:
-    """Return Warnings for rejected Jobs, and for Jobs or mounted ConfigMaps whose names are taken."""
+    """Return Warnings for rejected Jobs, and for Jobs or node metadata ConfigMaps that have another owner."""
     active: dict[Key, Event] = {}
     for name, outcome in outcomes.items():
         for reason in (*outcome.refused, *([outcome.reason] if outcome.reason is not None else [])):
@@ -195,7 +198,7 @@ def _jobs(result: PassResult, outcomes: Mapping[str, NodeOutcome]) -> dict[Key, 
 
 
 def _unwritten(outcomes: Mapping[str, NodeOutcome]) -> dict[Key, Event]:
-    """Return one Warning for each distinct message of rejected node writes (ROL-20a)."""
+    """Return one Warning for each distinct error message about a rejected write to a node (ROL-20a)."""
     reasons = (o.reason for o in outcomes.values())
     texts = {reason.text for reason in reasons if reason is not None and reason.code is Code.WRITE_FAILED}
     return {(Code.NOT_WRITTEN.value, "", text): _warning(Code.NOT_WRITTEN, text) for text in sorted(texts)}

@@ -47,11 +47,17 @@ class Batches:
 
     @property
     def claimed(self) -> frozenset[str]:
-        """The nodes with MaintenancePolicy budget reserved by this NodeWright or one that runs after it (BUD-10)."""
+        """The nodes that already have a `Claim` from this NodeWright, or from a NodeWright that runs after it.
+
+        These nodes are already counted in the budgets of their MaintenancePolicies (BUD-10).
+        """
         return frozenset() if self.budgets is None else self.budgets.shared
 
     def form(self, holds: Holds) -> Decided:
-        """Decide what each node may do, given the result of the constraints (`holds`). It has no side effects."""
+        """Decide what each node may do, given the result of the constraints (`holds`).
+
+        This method has no side effects, so a constraint may call it to preview the batches.
+        """
         if isinstance(self.layout, Reason):
             return self._with_returns(hold_all(self.nodes.facts, self.before, self.layout, busy=self.busy), holds)
         common = replace(self.common, hold=holds.everywhere)
@@ -146,14 +152,15 @@ def _resets_batches(spec: NodeWrightSpec, policy: DeploymentPolicySpec | None) -
 def _room_for_picks(cache: NodeCache, facts: Mapping[str, NodeFacts], busy: Mapping[str, Pick | None]) -> int:
     """Return how many nodes may start in this reconcile if the rollout has no batches.
 
-    That is the per-reconcile node limit, minus the nodes that have writes in flight or are continuing their work.
+    That is the most nodes that one reconcile may plan, minus the nodes that have writes in progress or are
+    continuing their work.
     """
     continuing = sum(name in facts and name not in busy and _continues(facts[name]) for name in cache.unplanned)
     return max(0, cache.limit - continuing - len(busy))
 
 
 def _continues(facts: NodeFacts) -> bool:
-    """Whether a node in progress has a stage to record or to start, or its cordon to release."""
+    """Whether a node in progress needs a write now: to record a finished stage, start a stage, or be uncordoned."""
     if not (facts.begun and (facts.is_member or facts.unfinished or facts.own_cordon)):
         return False
     return bool(facts.ended or facts.startable or (facts.complete and facts.own_cordon))

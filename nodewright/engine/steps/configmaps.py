@@ -1,4 +1,7 @@
-"""Part of step 1: the packages' ConfigMaps. They depend on the nodes' facts, and the facts depend on them."""
+"""Plans the packages' ConfigMaps, as part of step 1 (evaluating the nodes).
+
+The two are done together, because the ConfigMaps depend on the nodes' `NodeFacts` and the other way round.
+"""
 
 from typing import Final
 
@@ -19,7 +22,7 @@ _NO_CONFIGMAPS: Final = ConfigMaps((), (), {}, None)
 def plan_configmaps(cache: NodeCache, snapshot: Snapshot, turn: Turn, now: float) -> ConfigMaps | None:
     """Plan the packages' ConfigMaps and update the nodes' facts to match (CHG-1, CHG-2).
 
-    Return None if some nodes are left to evaluate in the next reconcile.
+    Return None if more nodes need evaluating than one reconcile allows.
     """
     cr, scope, mode, facts = snapshot.cr, cache.scope, mode_of(snapshot.cr), cache.selected
     # A node that has a package with a configuration must still learn that it was removed (CHG-2, CHG-5b).

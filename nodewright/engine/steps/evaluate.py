@@ -25,7 +25,10 @@ from nodewright.model.write_key import Verb
 
 @dataclass(frozen=True, slots=True)
 class Nodes:
-    """The selected nodes after evaluation. `gates` omits the nodes whose `Gate` is `OPEN`."""
+    """The selected nodes after evaluation.
+
+    `gates` says what each node's stages are waiting for. It omits the nodes on which nothing blocks a stage.
+    """
 
     facts: Mapping[str, NodeFacts]
     gates: Mapping[str, Gate]
@@ -33,7 +36,7 @@ class Nodes:
     """The nodes whose last write failed."""
     boot_ids: Mapping[str, str]
     rebooted: bool
-    """Some node's reboot is not handled yet (RTR-5)."""
+    """Whether some node has rebooted and its packages have not been reset yet (RTR-5)."""
     warned: Collection[str]
     """The nodes that may have stage warnings."""
     checked: Checked
@@ -45,7 +48,7 @@ class Nodes:
 
 
 def update_facts(cache: NodeCache, snapshot: Snapshot) -> bool:
-    """Evaluate the nodes that changed. Return False if the node limit left some of them for the next reconcile."""
+    """Evaluate the nodes that changed. Return False if there were too many to evaluate in one reconcile."""
     if not cache.records and cache.scope.mounts and not cache.scope.deleting:
         # Start with the usual result of `use_configs`, so that most nodes are evaluated only once.
         cache.configs = config_targets(cache.scope, snapshot, {}, (), mode_of(snapshot.cr))[0]
@@ -54,7 +57,10 @@ def update_facts(cache: NodeCache, snapshot: Snapshot) -> bool:
 
 
 def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
-    """Re-evaluate the nodes with these package configurations. Return False if some are left for the next reconcile."""
+    """Re-evaluate the nodes with these package configurations.
+
+    Return False if there were too many nodes to evaluate in one reconcile.
+    """
     if configs != cache.configs:
         cache.configs = configs
         changes = any(target.keys for target in configs.values())
@@ -67,7 +73,10 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
 
 
 def hold_packages(cache: NodeCache, held: Mapping[str, Reason]) -> bool:
-    """Re-evaluate the nodes with the packages in `held` blocked. Return False if some nodes are left to evaluate."""
+    """Block the packages in `held` on all nodes, and re-evaluate the nodes if that set has changed.
+
+    Return False if there were too many nodes to evaluate in one reconcile.
+    """
     if _without_times(held) != _without_times(cache.held):
         cache.held = held
         cache.invalidate(cache.selected)
@@ -94,7 +103,11 @@ def _evaluate_stale(cache: NodeCache) -> bool:
 
 
 def look_at_nodes(context: Context, cache: NodeCache, left_out: Collection[str] = ()) -> Nodes:
-    """Add to the cached facts what depends on more than the node: reboots, the `Gate`, health and failed writes."""
+    """Combine the cached facts with information that cannot be cached for each node.
+
+    That is reboots, health checks, failed writes, and the drains and other Jobs that the node's stages wait
+    for (its `Gate`).
+    """
     snapshot, taints, boots = context.snapshot, context.taints, NO_BOOTS
     _void_picks(cache, snapshot)
     selected: Mapping[str, NodeFacts] = cache.selected
@@ -135,9 +148,9 @@ def settle_gates(
 ) -> dict[str, Gate]:
     """Update each node's `Gate`, which says what must happen before the node's stages may start.
 
-    Gates that stay valid are cached. The others are returned, unless they are `OPEN`, and are recomputed in every
-    reconcile. A node with writes in flight keeps the gate that those writes were planned with, so that its drain does
-    not appear to have ended.
+    A `Gate` that stays valid is stored in the cache. Any other is recomputed in every reconcile, and is returned if it
+    blocks something. A node with writes in progress keeps the `Gate` that those writes were planned with, so that its
+    drain does not appear to have ended.
     """
     gates: dict[str, Gate] = {}
     for name in sorted((cache.unsettled_gates | snapshot.busy.keys()) & selected.keys()):
@@ -161,7 +174,7 @@ def settle_gates(
 def _with_gates(
     context: Context, selected: Mapping[str, NodeFacts], gates: Mapping[str, Gate]
 ) -> Mapping[str, NodeFacts]:
-    """Return the facts updated for each node's `Gate`.
+    """Return the nodes' facts, updated with failures and warnings from each `Gate`, such as a drain timeout.
 
     No drain times out while the NodeWright is paused or disabled (INT-9).
     """
@@ -176,9 +189,9 @@ def _with_gates(
 
 
 def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot) -> Mapping[str, NodeFacts]:
-    """Set `set_aside` on the nodes in a batch that cannot be written and have no unfinished Job or cordon.
+    """Mark the nodes that their batch should not wait for, by setting `set_aside` (ROL-20a).
 
-    The other nodes do not wait for them (ROL-20a).
+    These are the nodes in a batch whose writes keep being rejected, and that have no unfinished Job and no cordon.
     """
     names = unwritable(snapshot) & facts.keys() if snapshot.refused else ()
     late = {

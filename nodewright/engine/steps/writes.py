@@ -1,4 +1,7 @@
-"""Step 4: plan the writes of each node whose inputs changed, the most urgent first, up to the node limit."""
+"""Step 4: plan the writes of each node whose inputs changed.
+
+The most urgent nodes come first, and one reconcile plans only a limited number of nodes.
+"""
 
 from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
@@ -131,10 +134,10 @@ def _reusable(
 
 
 def _lasts(cache: NodeCache, facts: NodeFacts, outcome: NodeOutcome) -> bool:
-    """Whether an outcome can be cached (JOB-15a).
+    """Whether a node's outcome can be cached (JOB-15a).
 
     The outcome must have no writes. If the node has an unfinished Job, the node's metadata ConfigMap must also be in
-    the cache, so that its deletion is noticed.
+    the cache, so that the operator notices if the ConfigMap is deleted.
     """
     is_indexed = cache.records[facts.name].metadata_name in cache.configmaps.names
     return outcome.plan.empty and (not facts.unfinished or is_indexed)
@@ -146,7 +149,7 @@ def _has_rejected_job(context: Context, facts: NodeFacts) -> bool:
 
 
 def _urgency(facts: NodeFacts, decision: Decision) -> Urgency:
-    """Estimate the urgency of a node's plan before it is made."""
+    """Estimate how urgent a node's writes are, without planning them."""
     if decision.gives_back:
         return Urgency.GIVES_BACK
     if facts.involved and not _is_idle(facts, decision):

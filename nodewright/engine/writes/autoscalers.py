@@ -1,7 +1,8 @@
-"""The annotations that keep autoscalers from removing a node while it is in a batch (WRK-9).
+"""Sets the annotations that keep autoscalers from removing a node while it is in a batch (WRK-9).
 
-One shared annotation on the node lists the NodeWrights that need this protection. A patch tests the value that it
-replaces, so concurrent changes by two NodeWrights cannot lose the protection or leave it behind.
+One shared annotation on the node lists the NodeWrights that need this protection. A patch succeeds only if that
+annotation is unchanged since it was read. Two NodeWrights that write concurrently therefore cannot remove the
+protection too early or leave it in place forever.
 """
 
 from collections.abc import Mapping
@@ -44,7 +45,10 @@ def protection_changes(cr: str, annotations: Mapping[str, str], *, wanted: bool)
 
 
 def _read(annotations: Mapping[str, str]) -> _Record:
-    """Parse the record. An unreadable record counts as empty, so that no annotation of another owner is removed."""
+    """Parse the annotation that lists which NodeWrights protect the node from autoscalers.
+
+    An unreadable value counts as empty, so that the operator never removes an annotation that it did not set.
+    """
     text = annotations.get(keys.AUTOSCALER_PROTECTION)
     try:
         return _Record() if text is None else msgspec.json.decode(text, type=_Record)

@@ -34,7 +34,7 @@ from nodewright.workloads.configmaps import config_digest
 CHECK_SECONDS: Final = 30.0
 """The longest interval between two checks of whether a pending configuration change may be applied (CHG-1)."""
 _REFUSALS: Final = 4
-"""This many consecutive rejections count as persistent."""
+"""A node counts as unwritable after this many rejected writes in a row."""
 _LANE: Final = frozenset({Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT})
 
 
@@ -53,16 +53,16 @@ class Change:
 
     @property
     def named(self) -> str:
-        """The changed keys for a message, or "all keys" if the ConfigMap is gone from both the cluster and the spec."""
+        """The changed keys, joined for a message. "all keys" if they are unknown because the ConfigMap is gone."""
         return ", ".join(key for key in self.keys if key) or "all keys"
 
 
 def config_targets(
     scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts], configured: Collection[str], mode: Mode
 ) -> tuple[dict[str, ConfigTarget], dict[str, Change]]:
-    """Return each package's `ConfigTarget`, and the pending changes.
+    """Return each package's `ConfigTarget`, and the pending configuration changes.
 
-    `configured` are the packages that some node started with a configuration, or with an unknown one.
+    `configured` names the packages that started on some node with a `configMap`, or with an unknown configuration.
     """
     targets: dict[str, ConfigTarget] = {}
     changes: dict[str, Change] = {}
@@ -101,11 +101,11 @@ def _inherited_digest(current: ConfigMap | None) -> str:
 
 
 def is_taken_over(scope: Scope, name: str, facts: Mapping[str, NodeFacts]) -> bool:
-    """Whether a node has an entry from older software that does not record its configuration (CON-10, MIG-4).
+    """Whether some node has an entry for the package that does not record which configuration it used.
 
-    A later change can then be detected only by comparing the spec with the ConfigMap. The ConfigMap is therefore
-    created even if the NodeWright is paused or waiting for another NodeWright. It is empty if the package has no
-    configuration yet (CHG-1).
+    An older operator writes such entries (CON-10, MIG-4). A later change can then be detected only by comparing the
+    spec with the ConfigMap. The ConfigMap is therefore created even if the NodeWright is paused or waiting for another
+    NodeWright. The ConfigMap is empty if the package has no configuration yet (CHG-1).
     """
     key = f"{name}|{scope.spec.packages[name].version}"
     entries = (item.unsent.get(key) for item in facts.values())
@@ -183,7 +183,10 @@ def _change(
 
 
 def _needs_fix(scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts]) -> bool:
-    """Whether a failed check, a halt or a pending approval lets a change skip the wait for unfinished nodes (HLT-2)."""
+    """Whether a configuration change may be applied before all nodes have finished, because it may be a fix (HLT-2).
+
+    That is so if a health check has failed, the rollout is halted, or a batch waits for an approval.
+    """
     if scope.spec.health is None:
         return False
     record = stored_record(snapshot.cr, snapshot.objects)
@@ -205,9 +208,9 @@ def _had_none(held: Collection[Entry]) -> bool:
 
 
 def _is_nobodys(held: Collection[Entry], mounted: str) -> bool:
-    """Whether the ConfigMap has data that no node has started with (CHG-5b).
+    """Whether the ConfigMap's data differs from the configuration that every node started with (CHG-5b).
 
-    That happens after a manual edit or a second change.
+    That happens if the ConfigMap was edited by hand, or after a second configuration change.
     """
     entries = [entry for entry in held if entry.state is not State.UNKNOWN]
     return bool(entries) and all(is_of_other_config(entry, mounted) for entry in entries)
@@ -226,7 +229,10 @@ def _waits_for(
     mode: Mode,
     needs_fix: bool,
 ) -> str:
-    """Return what blocks the change, or "" (CHG-1). `mounted` is the digest of the data that it would replace."""
+    """Return why the configuration change cannot be applied yet, or "" if it can (CHG-1).
+
+    `mounted` is the digest of the ConfigMap's current data.
+    """
     if mode is not Mode.RUN:
         return f"the NodeWright is {mode}"
     fault = scope.obstacles.of(name)
@@ -266,9 +272,9 @@ def _waits_for(
 def _is_half_way(entry: Entry, changed: Collection[str], mounted: str) -> bool:
     """Whether the entry has returned to `config` for a change that is not yet written to the ConfigMap.
 
-    Such a change must continue on the other nodes, even after an operator crash. Once it is written, the mounted data
-    differs from the entry's digest. The next change, even of the same key, then waits and interrupts nothing. Entries
-    from older software record neither a digest nor a generation.
+    Such a change must continue on the other nodes, even after an operator crash. Once the ConfigMap is written, its
+    digest (`mounted`) differs from the entry's digest and the result is False. A further change, even of the same key,
+    then waits for the nodes to finish. Entries from an older operator record neither a digest nor a generation.
     """
     is_former = entry.config == mounted or not (entry.config or entry.generation)
     return has_gone_back(entry, ()) and is_former and bool(set(changed) & set(entry.config_keys))
@@ -285,7 +291,7 @@ def _is_done(scope: Scope, node: NodeFacts, name: str, key: str) -> bool:
 
 
 def is_shown_complete(cr: CR) -> bool:
-    """Whether the published status is `complete` for the current spec.
+    """Whether the NodeWright's status says `complete` for the current spec.
 
     The status must stop showing `complete` before a configuration change is applied (CHG-1).
     """
@@ -315,10 +321,10 @@ def has_landed(
 
     Every node must have returned to the `config` stage, and no stage of the package after `apply` may be running.
 
-    A node in `refused`, whose writes are rejected, does not block the others (LIF-4). Its entry has the old digest, so
-    it returns to `config` once the node is writable (CHG-5b). This exception applies only if at least one other node
-    has returned to `config`. Otherwise the rejections are not specific to one node, and no entry would record the
-    changed keys.
+    A node in `refused`, whose writes are rejected, does not block the others (LIF-4). Its entry keeps the old
+    digest, so the node returns to `config` once it is writable (CHG-5b). This exception applies only if at least
+    one other node has returned to `config`. Otherwise no entry would record the changed keys, and the rejections
+    probably affect all nodes.
     """
     if not change.open:
         return False
@@ -354,9 +360,9 @@ def has_landed(
 
 
 def _may_follow(entry: Entry, digest: str, change: Change, node: NodeFacts) -> bool:
-    """Whether the node can catch up with the change later.
+    """Whether the node can apply the configuration change later than the other nodes.
 
-    It can if the entry's digest shows that the change is missing, and no running stage mounts the ConfigMap.
+    That is so if the entry's digest shows that the change is missing, and no running stage mounts the ConfigMap.
     """
     idle = change.package not in node.jobs.working and all(view.job.finished for view in node.jobs.interrupts)
     return idle and is_of_other_config(entry, digest) and not has_gone_back(entry, change.keys)

@@ -54,12 +54,12 @@ def _applied_config(scope: Scope, snapshot: Snapshot, package: str) -> Mapping[s
 
 
 def mode_of(cr: CR) -> Mode:
-    """Whether the NodeWright runs, is paused or is disabled (ROL-18)."""
+    """Return the NodeWright's `Mode`: running, paused or disabled (ROL-18)."""
     if is_disabled(cr):
         return Mode.DISABLED
     return Mode.PAUSED if is_paused(cr) else Mode.RUN
 
 
 def retry_after(answer: Answer) -> float:
-    """When a rejected write is retried."""
+    """Return the time at which to retry a write that the API server rejected."""
     return answer.at + REFUSED.after(answer.count)

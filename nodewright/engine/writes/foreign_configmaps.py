@@ -1,8 +1,10 @@
 """Finds node metadata ConfigMaps that have a NodeWright's label but another owner (CHG-13, CON-16).
 
-The operator never updates such a ConfigMap. If it belonged to an earlier NodeWright with the same name, it is deleted
-by UID, because the garbage collector would remove it even after an update. Any other is left alone and reported.
-`cache/nodes` blocks the affected nodes, and `leftovers` plans the deletions.
+The operator never updates such a ConfigMap. If the owner was an earlier NodeWright with the same name, the operator
+deletes the ConfigMap, because the garbage collector would remove it even after an update. A ConfigMap with any other
+owner is left alone and reported.
+
+`cache/nodes` blocks the affected nodes, and `deletion/leftovers` plans the deletions.
 """
 
 from collections.abc import Collection, Mapping
@@ -19,8 +21,8 @@ from nodewright.model.snapshot import CR, Snapshot
 class Foreign:
     """The node metadata ConfigMaps that have a NodeWright's label but another owner.
 
-    `every` has all ConfigMaps with the label, and `objects` those with another owner. `held` maps the name of each of
-    `objects` to the reasons that block the packages on its node.
+    `every` has all ConfigMaps with the label. `objects` has only the ConfigMaps with another owner. Each of these
+    blocks all packages on its node, and `held` has the reasons, by ConfigMap name and package.
     """
 
     every: tuple[ConfigMap, ...] = ()
@@ -28,7 +30,10 @@ class Foreign:
     held: Mapping[str, Mapping[str, Reason]] = field(default_factory=dict)
 
     def seen(self, scope: Scope, snapshot: Snapshot) -> "Foreign":
-        """Return a `Foreign` for this snapshot. `held` stays the same object while `objects` is unchanged."""
+        """Return an updated `Foreign` for this snapshot.
+
+        If the ConfigMaps with another owner are unchanged, the result has the identical `held` object.
+        """
         every = snapshot.objects.metadata_of(scope.name)
         if every is self.every:
             return self
@@ -40,7 +45,7 @@ class Foreign:
         return Foreign(every, objects, held)
 
     def reasons(self, names: Collection[str]) -> tuple[Reason, ...]:
-        """Return the reasons that need a user's action, for the ConfigMaps with these names."""
+        """Return a `Reason` for each named ConfigMap that blocks its node until the user deletes the ConfigMap."""
         reasons = (next(iter(held.values()), None) for name, held in self.held.items() if name in names)
         return tuple(reason for reason in reasons if reason is not None and reason.code is Code.CONFIG_TAKEN)
 

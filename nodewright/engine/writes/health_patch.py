@@ -34,9 +34,10 @@ def _changes(context: Context, facts: NodeFacts, decision: Decision) -> bool:
 
 
 def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
-    """Enter the `changing` phase and record the node's allocatable resources as the baseline.
+    """Return the node's health state for the `changing` phase, in which its packages run.
 
-    An existing baseline is kept, because a failed change may have reduced those resources.
+    The node's allocatable resources are recorded, to be compared after the change. Values that are already recorded are
+    kept, because a failed change may have reduced those resources.
     """
     before = facts.health or NodeHealth("", Phase.CHANGING)
     allocatable = facts.node.status.allocatable
@@ -89,7 +90,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
 
 
 def health_events(context: Context, facts: NodeFacts) -> tuple[Event, ...]:
-    """Return Warning events if this reconcile is about to store a failed health check on the node."""
+    """Return Warning events if the node has just failed its health checks and the failure is not stored yet."""
     state = facts.health
     if state is None or state.phase is not Phase.FAILED or state == health_of(context.cr.name, facts.node):
         return ()

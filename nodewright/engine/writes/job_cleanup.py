@@ -27,7 +27,10 @@ from nodewright.model.times import rfc3339
 
 
 def marks(settings: PlanSettings, jobs: NodeJobs) -> tuple[JobMark, ...]:
-    """Return the writes that mark finished Jobs as recorded and set their TTL. Node state is written first (JOB-3)."""
+    """Return the writes that annotate each finished Job as processed and set its TTL.
+
+    These writes happen only after the Job's result is stored in node state (JOB-3).
+    """
     return tuple(
         JobMark(v.job, settings.ttl_succeeded if v.evidence.verdict is Verdict.COMPLETE else settings.ttl_failed)
         for v in jobs.own
@@ -38,7 +41,10 @@ def marks(settings: PlanSettings, jobs: NodeJobs) -> tuple[JobMark, ...]:
 def job_deletes(
     context: Context, facts: NodeFacts, decision: Decision, gate: Gate, wakes: list[float]
 ) -> tuple[JobDelete, ...]:
-    """Return the Jobs to delete now (JOB-8, JOB-10, JOB-11, INT-11a), and add later deletion times to `wakes`."""
+    """Return the Jobs to delete now (JOB-8, JOB-10, JOB-11, INT-11a).
+
+    If a Job must be deleted at a future time, add that time to `wakes`.
+    """
     deletes = [
         JobDelete(job, "it belongs to an earlier node or NodeWright with the same name")
         for job in facts.jobs.strays
@@ -71,9 +77,9 @@ def job_deletes(
 
 
 def _comes_first(context: Context, facts: NodeFacts, decision: Decision, gate: Gate) -> str | None:
-    """Return why the Jobs that have run no step must be deleted to free the node, or None.
+    """Return why other work takes precedence over the node's Jobs that have not run a step yet, or None.
 
-    Their stages start again later (INT-11a, LIF-12).
+    If there is such a reason, the caller deletes those Jobs, and their stages start again later (INT-11a, LIF-12).
     """
     if facts.ignored or context.suspend:
         return None
@@ -123,7 +129,7 @@ def _hands_over(view: JobView, facts: NodeFacts) -> str | None:
 
 
 def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:
-    """Return the writes that fail interrupt Jobs at their restart limit (INT-13b).
+    """Return the writes that mark an interrupt Job as failed once it has reached its restart limit (INT-13b).
 
     Also return the writes that save the logs of interrupt Jobs that have reached their deadline (JOB-13).
     """
@@ -140,7 +146,10 @@ def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:
 
 
 def _is_failing(view: JobView) -> bool:
-    """Whether the Job controller is ending the Job's pods. Kubernetes 1.30 skips `FailureTarget` at a deadline."""
+    """Whether the Job has failed and the Job controller is terminating its pods.
+
+    This normally shows as `FailureTarget`, but Kubernetes 1.30 does not set that condition when a deadline is exceeded.
+    """
     if view.job.condition("FailureTarget") is not None:
         return not view.job.finished
     failed = view.job.condition("Failed")
@@ -148,10 +157,10 @@ def _is_failing(view: JobView) -> bool:
 
 
 def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[float]) -> tuple[JobNudge, ...]:
-    """Return the timestamp annotations to write on Jobs now, and add the times of future ones to `wakes`.
+    """Return the timestamp annotations to write on Jobs now. Add the times of future annotations to `wakes`.
 
-    Two kinds of Job get one: a reboot whose deadline has passed (SAF-5), and a Job that the Job controller may have
-    forgotten (JOB-9b). `leaving` has the UIDs of Jobs that are about to be deleted, which are skipped.
+    A reboot Job is annotated when its deadline has passed (SAF-5). A Job without a pod is annotated so that the Job
+    controller syncs it again (JOB-9b). `leaving` has the UIDs of Jobs that are about to be deleted, which are skipped.
     """
     found = []
     for view in facts.jobs.interrupts:

@@ -35,8 +35,8 @@ def carries(own: NodeKeys, node: Node) -> bool:
 def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_state: bool = False) -> NodePlan | None:
     """Plan the cleanup of a node, or return None if nothing is left to clean up.
 
-    Unfinished Jobs are deleted first. Then the NodeWright's annotations, label, conditions and cordon are removed.
-    `forget_state` also removes node state that has no entries (CHG-11).
+    Unfinished Jobs are deleted first. Then the NodeWright's annotations, label, conditions and cordon are removed. With
+    `forget_state`, the node state annotation is removed too if it has no entries (CHG-11).
     """
     unfinished = [job for job in jobs if not job.finished]
     if unfinished:

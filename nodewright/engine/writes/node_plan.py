@@ -103,7 +103,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
 
 
 def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gate = OPEN) -> NodeOutcome:
-    """Return the outcome of a node whose writes are left for a later reconcile.
+    """Return a provisional outcome for a node whose writes are postponed to a later reconcile.
 
     The outcome shows the status that the node is about to get. If the node is draining, its pods are still watched.
     """
@@ -125,9 +125,9 @@ def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gat
 
 
 def _late(facts: NodeFacts, gate: Gate, status: Status) -> Reason | None:
-    """Return the reason for a node whose drain timed out (INT-9).
+    """Return the reason to show for a node whose drain timed out (INT-9).
 
-    The node no longer counts as in progress, so no other reason would report the timeout.
+    Such a node no longer counts as in progress, so the code that plans drains gives no reason for it.
     """
     if gate.drain is None or gate.drain.phase is not Phase.TIMED_OUT or status is not Status.ERRORING:
         return None
@@ -154,7 +154,7 @@ def lost_metadata(context: Context, facts: NodeFacts) -> bool:
 
 
 def with_marks(context: Context, plan: NodePlan) -> NodePlan:
-    """Add the annotations that the plan's patch changes to the node's metadata ConfigMap (CON-16, RTR-2).
+    """Update the node's metadata ConfigMap with the annotation changes in the plan's patch (CON-16, RTR-2).
 
     This is needed only for annotations that belong to no single NodeWright, such as `autoTaint_…`. The pods start after
     the patch, so they must see the new values.
@@ -227,7 +227,10 @@ def _patch(
 
 
 def _new_node_mark(context: Context, facts: NodeFacts, starts: Starts) -> dict[str, str | None]:
-    """Set `newNode` with the first write to a new node, and remove it once the node has served (SAF-3a)."""
+    """Return the change to the `newNode` annotation, which marks a node that has never served workloads (SAF-3a).
+
+    The annotation is set with the first write to a new node, and removed once the node may have run workloads.
+    """
     node, taints = facts.node, context.taints
     if keys.NEW_NODE in node.metadata.annotations:
         return {} if facts.may_be_new and not starts.evictions else {keys.NEW_NODE: None}
@@ -236,7 +239,10 @@ def _new_node_mark(context: Context, facts: NodeFacts, starts: Starts) -> dict[s
 
 
 def _conditions(scope: Scope, facts: NodeFacts, entries: NodeState) -> tuple[NodeCondition, ...]:
-    """Return the node conditions that must change (CON-8). Unreadable node state does not clear `Erroring`."""
+    """Return the node conditions that must change (CON-8).
+
+    If the node state is unreadable, an existing `Erroring` condition stays unchanged.
+    """
     found = facts.node.status.conditions
     shown = {c.type: (c.status, c.reason) for c in found}
     # Rewrite a duplicated type, because one of the copies may be stale (B146).

@@ -21,7 +21,7 @@ from nodewright.model.write_key import configmap_key, job_key, node_key
 
 
 def landed(scope: Scope, facts: NodeFacts) -> Status:
-    """Return the status to report for a node that is complete, until the completion is stored on the Node.
+    """Return the status to report for a node that has completed, while that fact is not yet stored on the Node.
 
     That is the status from the Node's annotation. Reporting `complete` any earlier is unsafe, because a restarted
     operator would not find the completion on the Node (B10).
@@ -56,9 +56,9 @@ def node_status(facts: NodeFacts, decision: Decision, mode: Mode) -> Status:
 
 
 def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reason | None:
-    """Return why the node is waiting, for causes other than its batch or another NodeWright.
+    """Return why the node is not complete, judging by the node's own state, such as a failed or stuck stage.
 
-    A running stage that is stuck is one such cause.
+    Waits for a batch or for another NodeWright are not covered.
     """
     if status is Status.COMPLETE:
         return None
@@ -76,7 +76,10 @@ def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reaso
 
 
 def told(facts: NodeFacts, reason: Reason | None, now: float) -> Reason | None:
-    """Return the reason, or a more specific warning about a stuck stage or drain."""
+    """Return `reason`, unless the stage or drain that it describes is stuck.
+
+    In that case, return a more specific `Reason` from the node's warnings.
+    """
     if reason is None or reason.code not in _MAY_HANG:
         return reason
     warnings = (t for t in facts.stage_warnings if t.due <= now)
@@ -100,18 +103,24 @@ _MAY_HANG: Final = frozenset({Code.RUNNING, Code.AWAITING_REBOOT, Code.RETRY_BAC
 
 
 def _leaving(facts: NodeFacts) -> Reason | None:
-    """Return the reason when `serial` waits for the Job or pod of a package that left the spec (LIF-7)."""
+    """Return a `Reason` if the node waits for a Job or pod of a package that was removed from the spec.
+
+    This happens with `serial`, which runs one package at a time (LIF-7).
+    """
     name = next(iter(facts.jobs.working), None)
     return None if name is None else waits_for_old(name, pod=facts.jobs.abandoned_pod(name))
 
 
 def ordered(context: Context, status: Status) -> Reason | None:
-    """Return the reason if the NodeWright is paused or disabled. It takes precedence over all others (ROL-18a)."""
+    """Return the "paused" or "disabled" `Reason` if the node has that status, otherwise None.
+
+    This reason takes precedence over every other reason for the node (ROL-18a).
+    """
     return context.hold if status in (Status.PAUSED, Status.DISABLED) else None
 
 
 _FAILURES: Final = 4
-"""This many consecutive transient failures count as persistent, as with a webhook that is down."""
+"""After this many transient write errors in a row, the error is reported. A webhook may be down, for example."""
 
 
 def not_written(context: Context, facts: NodeFacts, status: Status) -> Reason | None:

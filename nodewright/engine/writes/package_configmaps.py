@@ -197,7 +197,7 @@ def _is_of_other_version(current: ConfigMap, cr: CR, package: str) -> bool:
 
 
 def _claimed_by(current: ConfigMap, cr: CR) -> str | None:
-    """Describe the other NodeWright's package that owns the ConfigMap, or return None (CON-16a)."""
+    """If the ConfigMap belongs to another NodeWright, name that NodeWright and its package for a message (CON-16a)."""
     annotations = current.metadata.annotations
     owner, package = annotations.get(keys.ANNOTATION_NAME), annotations.get(keys.ANNOTATION_PACKAGE_NAME)
     if not owner or not package or owner == cr.name:

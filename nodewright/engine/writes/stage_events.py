@@ -1,4 +1,4 @@
-"""The events of a node's stages, interrupts and reboots (JOB-17, INT-13b, RTR-5). Pure."""
+"""Builds the Kubernetes events for a node's stages, interrupts and reboots (JOB-17, INT-13b, RTR-5)."""
 
 from collections.abc import Iterable, Mapping
 
@@ -16,7 +16,7 @@ STAGE_REASONS: Mapping[Stage, str] = {
     Stage.INTERRUPT: "Interrupt",
     Stage.UNINSTALL_INTERRUPT: "Interrupt",
 }
-"""The event reason of a stage's end (JOB-17); every other package stage is `Apply`."""
+"""The reason of the event that is emitted when a stage ends (JOB-17). Stages not listed here use `Apply`."""
 
 
 def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...]:
@@ -47,7 +47,7 @@ def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...
 def verdict_events(node: str, views: Iterable[JobView]) -> tuple[Event, ...]:
     """Return Warning events for each interrupt that has reached its restart limit (INT-13b).
 
-    They stop once the Job is annotated as failed.
+    No events are returned for a Job that is already annotated as failed.
     """
     events: list[Event] = []
     for view in views:

@@ -32,7 +32,10 @@ from nodewright.workloads.jobs import stage_job
 
 @dataclass(slots=True)
 class Starts:
-    """What starts on a node: the new entries, the Jobs, a preceding cordon or drain, and the reason for a wait."""
+    """The plan for starting stages on one node.
+
+    It has the new entries and Jobs, any cordon or evictions that must come first, and the reason if a stage must wait.
+    """
 
     entries: dict[str, Entry] = field(default_factory=dict)
     creates: list[JobCreate] = field(default_factory=list)
@@ -79,7 +82,7 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
 
 
 def owed_after_reset(facts: NodeFacts, decision: Decision) -> dict[str, Entry]:
-    """Return placeholder entries for a node in a batch whose entries were removed.
+    """Return placeholder entries for a node that is in a batch and whose node state was reset.
 
     Without entries, the node would lose its batch membership once the old Jobs are gone, and a stopped compartment
     would not let it resume (ROL-10a, ROL-13). The node may still have to wait for the budget or for the end of a pause.
@@ -120,7 +123,7 @@ def _may_pass(gate: Gate, facts: NodeFacts) -> bool:
 
 
 def _prepare(facts: NodeFacts, behind: list[PackageFacts], gate: Gate, starts: Starts, wakes: list[float]) -> None:
-    """Plan the drain that the packages in `behind` are waiting for: this reconcile's evictions, and the reason."""
+    """Add to `starts` the evictions to make now, and the reason why the packages in `behind` wait for the drain."""
     if not facts.involved and not starts.takes_cordon:
         # Under a foreign cordon, a placeholder entry keeps the pick valid (ROL-13).
         notes = [only_due(each.entry) for each in behind if each.entry is not None]
@@ -269,7 +272,7 @@ def _of_this_cr(scope: Scope, entry: Entry) -> Entry:
 
 
 def _latest(group: Group, members: Iterable[Entry]) -> Entry:
-    """Return the group's most recently started entry.
+    """Return the most recently started entry among the packages that share the interrupt.
 
     The interrupt runs under that entry's generation, so that the agent does not skip it because of an earlier reboot
     (AGT-5). On a tie, prefer an entry that joins an interrupt in progress, then the package that owns the Job.
@@ -281,5 +284,8 @@ def _latest(group: Group, members: Iterable[Entry]) -> Entry:
 
 
 def _token(cr: str, node: str, key: str, stage: Stage, now: float) -> str:
-    """Return a run token (LIF-12a). It is deterministic and differs between starts."""
+    """Return a run token, the ID that links an entry to the Job for one run of a stage (LIF-12a).
+
+    The token is deterministic, and differs each time a stage starts.
+    """
     return hashlib.sha256(f"{cr}/{node}/{key}/{stage}/{now!r}".encode()).hexdigest()[:12]

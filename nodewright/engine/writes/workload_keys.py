@@ -1,4 +1,4 @@
-"""The node annotations for `spec.workloads`: since when the node has been deferred, and autoscaler protection."""
+"""Sets the node annotations for `spec.workloads`: when the node was first deferred, and autoscaler protection."""
 
 from collections.abc import Mapping
 
@@ -26,9 +26,10 @@ def workload_annotations(
 
 
 def _hold_start(context: Context, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
-    """Record when the node was first deferred for its workloads (WRK-4, WRK-5).
+    """Return the change to the annotation that records when the node was first deferred (WRK-4, WRK-5).
 
-    The time is kept until disruptive work begins, so that new pods do not reset it.
+    A node is deferred while it runs protected pods. The time is kept until disruptive work begins, so that new pods do
+    not reset it.
     """
     scope, reason, key = context.scope, decision.reason, context.scope.keys.hold_start
     if reason is not None and reason.code is Code.NODES_BUSY and reason.since is not None:
