@@ -106,7 +106,7 @@ class InformerSet(Generic[T]):
             if len(self._running) >= self._limit:
                 if not self._takes_turns:
                     self._takes_turns = True
-                    self._group.start_soon(self._take_turns, name="turns of watches")
+                    self._group.start_soon(self._take_turns, name="watch rotation")
                 return
             self._resting.pop(key, None)
             running = self._running[key] = _Running(self._make(key))
@@ -115,7 +115,9 @@ class InformerSet(Generic[T]):
     async def _take_turns(self) -> None:
         """Periodically suspend some running informers so that waiting informers can start, until none waits."""
         _logger.info(
-            "%d watches are needed, but only %d can run at a time; rotating them", len(self._wanted), self._limit
+            "%d watches are needed, but only %d can run at a time; the watches will take turns",
+            len(self._wanted),
+            self._limit,
         )
         try:
             while len(self._wanted) > len(self._running):

@@ -107,13 +107,13 @@ class OptionalInformer(Generic[T]):
                 self.looked.set()
             while True:
                 await self._until(served=True)
-                _log.info("the kind %s is served; watching it", self._name)
+                _log.info("the CRD %s is available; watching its objects", self._name)
                 watching = group.create_task(self._watch(), name=f"watch of {self._name}")
                 await self._until(served=False)
                 watching.cancel()
                 await asyncio.wait([watching])  # `await watching` would confuse its cancellation with ours
                 self._empty()
-                _log.info("the kind %s is no longer served", self._name)
+                _log.info("the CRD %s was removed or is no longer served", self._name)
 
     async def _watch(self) -> None:
         async with asyncio.TaskGroup() as group:

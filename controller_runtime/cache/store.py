@@ -257,7 +257,7 @@ class Store(Generic[T]):
         version = _number(resource_version)
         if version < self._version:
             _logger.warning(
-                "%s: the list's resourceVersion %d is older than %d; assuming a restore from backup",
+                "%s: the API server's resourceVersion went back to %d from %d; assuming a restore from backup",
                 self.name,
                 version,
                 self._version,

@@ -258,7 +258,9 @@ class Controller:
                 self.queue.forget(key)
                 self.queue.add(key, after=outcome.requeue_after, trigger="deadline")
                 self._metrics.finished(result="requeue_after", seconds=seconds)
-                _logger.debug("%s %s: requeued in %.3f s", self._span_name, key, outcome.requeue_after, extra=where)
+                _logger.debug(
+                    "%s %s: will run again in %.3f s", self._span_name, key, outcome.requeue_after, extra=where
+                )
             case _Ending.TERMINAL:
                 self.queue.forget(key)
                 self._metrics.finished(result="error", seconds=seconds)

@@ -192,7 +192,7 @@ class Campaign:
             await self._clock.sleep(min(pause, max(0.0, self._seconds_left())))
             left = self._seconds_left()
             if left < LEAST_SECONDS:
-                return f"not renewed within {self._timing.renew_deadline:g} s, or the machine was suspended"
+                return f"it was not renewed within {self._timing.renew_deadline:g} s, or the machine was suspended"
             renewed = await self._attempt(left)
             if not renewed and self._seen is not None and self._seen.holder != self._identity:
                 return f"it is held by {self._seen.holder}" if self._seen.holder else "it has no holder"

@@ -78,8 +78,8 @@ class Fence:
         age = Moment.read(self._clock).seconds_since(term.renewed)
         if age >= term.valid_seconds:
             raise NotLeaderError(
-                f"the lease was last renewed {age:.1f} s ago, and is only trusted for {term.valid_seconds:g} s;"
-                " nothing was sent"
+                f"this process may no longer be the leader: the lease was last renewed {age:.1f} s ago"
+                f" (the limit is {term.valid_seconds:g} s); nothing was sent"
             )
 
     @property

@@ -33,8 +33,9 @@ class Timing:
     def __post_init__(self) -> None:
         if not self.lease_duration > self.renew_deadline > (1 + JITTER) * self.retry_period > 0:
             raise ValueError(
-                f"an election needs lease_duration > renew_deadline > {1 + JITTER} x retry_period > 0, not"
-                f" {self.lease_duration:g}, {self.renew_deadline:g}, {self.retry_period:g}"
+                f"leader election needs lease_duration > renew_deadline > {1 + JITTER} x retry_period > 0, but"
+                f" lease_duration is {self.lease_duration:g}, renew_deadline is {self.renew_deadline:g}"
+                f" and retry_period is {self.retry_period:g}"
             )
         if self.lease_duration != int(self.lease_duration):
             raise ValueError(f"lease_duration must be whole seconds, not {self.lease_duration:g}")

@@ -66,7 +66,7 @@ class CertificateFiles:
             _logger.error(
                 "%s; %s",
                 self.complaint,
-                "the last certificate stays in use"
+                "the previous certificate stays in use"
                 if self._tls.has_certificate
                 else "there is no certificate to serve",
             )

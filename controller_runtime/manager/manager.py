@@ -89,7 +89,7 @@ class Manager:
         """
         wanted = name or getattr(runnable, "name", None) or type(runnable).__name__
         if any(part.name == wanted for parts in self._parts.values() for part in parts):
-            raise ValueError(f"two parts are named {wanted!r}")
+            raise ValueError(f"two components are named {wanted!r}")
         self._parts[stage].append(Part(wanted, runnable))
 
     @property
@@ -182,7 +182,7 @@ class Manager:
         ended = await group.stop(share)
         if not ended:
             _logger.error(
-                "stage %s did not stop in time; still running: %s", stage.name, ", ".join(group.still_running)
+                "these tasks of stage %s did not stop in time: %s", stage.name, ", ".join(group.still_running)
             )
         return ended
 

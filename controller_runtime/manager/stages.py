@@ -120,7 +120,7 @@ class StageGroup:
         await asyncio.sleep(0)  # let each part start before the next stage does
         for part in self._parts:
             while not await self._is_ready(part):
-                _logger.warning("stage %s is still waiting for %s", self._stage.name, part.name)
+                _logger.warning("startup stage %s is still waiting for %s to become ready", self._stage.name, part.name)
 
     async def _is_ready(self, part: Part) -> bool:
         with anyio.move_on_after(_STILL_WAITING_SECONDS):

@@ -200,18 +200,20 @@ class ControllerCounts:
 class _QueueFamilies:
     def __init__(self, registry: CollectorRegistry) -> None:
         labels = ("name", "controller")
-        self.adds = Counter("workqueue_adds_total", "Keys added to the queue.", labels, registry=registry)
-        self.retries = Counter("workqueue_retries_total", "Keys added with a delay.", labels, registry=registry)
+        self.adds = Counter("workqueue_adds_total", "Items added to the work queue.", labels, registry=registry)
+        self.retries = Counter(
+            "workqueue_retries_total", "Items added to the work queue with a delay.", labels, registry=registry
+        )
         self.waited = Histogram(
             "workqueue_queue_duration_seconds",
-            "How long keys were ready before a worker took them.",
+            "How long items that were ready to process waited in the queue for a worker.",
             labels,
             buckets=QUEUE_BUCKETS,
             registry=registry,
         )
         self.ran = Histogram(
             "workqueue_work_duration_seconds",
-            "How long workers took to process a key.",
+            "How long workers took to process an item from the queue.",
             labels,
             buckets=QUEUE_BUCKETS,
             registry=registry,
@@ -255,7 +257,10 @@ class _Election:
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._status = Gauge(
-            "leader_election_master_status", "1 while this process holds the lease.", ("name",), registry=registry
+            "leader_election_master_status",
+            "1 while this process is the leader, otherwise 0.",
+            ("name",),
+            registry=registry,
         )
         self._slow = Counter(
             "leader_election_slowpath_total", "Lease renewals that hit a conflict.", ("name",), registry=registry
@@ -359,7 +364,9 @@ class _Scraped(Collector):
 
     def _of_queues(self) -> Iterator[Metric]:
         labels = ("name", "controller")
-        depth = GaugeMetricFamily("workqueue_depth", "Keys ready to be processed.", labels=(*labels, "priority"))
+        depth = GaugeMetricFamily(
+            "workqueue_depth", "Items in the work queue that are ready to process.", labels=(*labels, "priority")
+        )
         unfinished = GaugeMetricFamily(
             "workqueue_unfinished_work_seconds", "Total running time of the reconciles in progress.", labels=labels
         )
@@ -380,7 +387,11 @@ class _Scraped(Collector):
         prefix = "controller_runtime_py"
         labels = ("resource",)
         objects = GaugeMetricFamily(f"{prefix}_cached_objects", "Objects in the cache.", labels=labels)
-        relists = CounterMetricFamily(f"{prefix}_relists", "Full lists, including the first.", labels=labels)
+        relists = CounterMetricFamily(
+            f"{prefix}_relists",
+            "How often all objects were listed to fill the cache, including the first time.",
+            labels=labels,
+        )
         restarts = CounterMetricFamily(
             f"{prefix}_watch_restarts", "Watches that ended with an error.", labels=("resource", "reason")
         )

@@ -120,7 +120,7 @@ def _sdk(defaults: Mapping[str, str]) -> Tracing:
             last.start()
             last.join(_FLUSH_SECONDS)
             if last.is_alive():
-                _logger.info("some spans were not exported in time")
+                _logger.info("timed out exporting the remaining trace spans at shutdown")
 
     return _On()
 

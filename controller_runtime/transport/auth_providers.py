@@ -44,7 +44,7 @@ async def provider_credential(path: Path, user: str) -> Credential:
     if provider.name == "gcp":
         return await _gcp(provider.config)
     raise ConfigError(
-        f"user {user!r} in {path} has the auth-provider {provider.name!r}, which kubectl does not support either; "
+        f"user {user!r} in {path} has the auth-provider {provider.name!r}, which is not supported; "
         "use a credential plugin (`exec`)"
     )
 
@@ -77,7 +77,9 @@ async def _oidc(config: Mapping[str, str], path: Path, user: str) -> Credential:
         try:
             renewed = await _refreshed(config)
         except ConfigError as error:
-            raise ConfigError(f"the OIDC token of user {user!r} in {path} has expired, and {error}") from error
+            raise ConfigError(
+                f"the OIDC token of user {user!r} in {path} has expired and cannot be renewed: {error}"
+            ) from error
         _store(renewed, path, user)
         token = renewed["id-token"]
     return Credential(authorization=f"Bearer {token}", expires_at=_expiry(token))
@@ -98,7 +100,7 @@ async def _refreshed(config: Mapping[str, str]) -> dict[str, str]:
     """
     missing = [name for name in ("refresh-token", "idp-issuer-url", "client-id") if not config.get(name)]
     if missing:
-        raise ConfigError(f"it has no {missing[0]}; sign in again")
+        raise ConfigError(f"the auth-provider config has no {missing[0]}; sign in again")
     issuer = config["idp-issuer-url"].rstrip("/")
     form = {"grant_type": "refresh_token", "refresh_token": config["refresh-token"]}
     client, secret = config["client-id"], config.get("client-secret", "")

@@ -147,7 +147,7 @@ class Credentials:
             except ConfigError as error:
                 if self._clock.monotonic() >= self._ends:
                     raise
-                _logger.warning("the credential could not be renewed and stays in use until it expires: %s", error)
+                _logger.warning("cannot renew the credential; using the current one until it expires: %s", error)
                 self._next_read = self._clock.monotonic() + 10.0
 
     async def _renew_now(self) -> None:
@@ -160,14 +160,14 @@ class Credentials:
         try:
             token = path.read_text(encoding="utf-8").strip()
         except OSError as error:
-            _logger.warning("cannot read the token file %s: %s; the last token stays in use", path, error)
+            _logger.warning("cannot read the token file %s: %s; the previous token stays in use", path, error)
             token = ""
         now = self._clock.monotonic()
         if token:
             self._header = f"Bearer {token}"
             self._next_read = now + REREAD_SECONDS
         elif self._header is None:
-            raise ConfigError(f"token file {path} is empty or missing, and no token was read before")
+            raise ConfigError(f"token file {path} is empty or missing, and there is no previous token to use")
         else:
             self._next_read = now + 1.0
 
@@ -225,7 +225,7 @@ class Trust:
             context = make_tls_context(*made_of, insecure=config.insecure, server_name=server_name)
         except (OSError, ssl.SSLError, ValueError) as error:
             if self._context is None:
-                raise ConfigError(f"TLS files for {config.server}: {error}") from error
+                raise ConfigError(f"cannot load the TLS files for {config.server}: {error}") from error
             # A rotation may be in progress: keep the old context and check again soon.
             _logger.warning(
                 "cannot reload the TLS files for %s: %s; keeping the previous certificates", config.server, error
@@ -245,7 +245,7 @@ def check_trust(config: ClientConfig) -> None:
     try:
         make_tls_context(*_pems(config, None), insecure=config.insecure)
     except (OSError, ssl.SSLError, ValueError) as error:
-        raise ConfigError(f"TLS files for {config.server}: {error}") from error
+        raise ConfigError(f"cannot load the TLS files for {config.server}: {error}") from error
 
 
 def _pems(config: ClientConfig, answered: tuple[str, str] | None) -> tuple[str | None, tuple[str, str] | None]:

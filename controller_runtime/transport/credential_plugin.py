@@ -55,7 +55,7 @@ class CredentialPlugin:
             ConfigError: the plugin is missing, fails, or prints no credential.
         """
         if not self.settings.command or not self.settings.api_version:
-            raise ConfigError("the user's `exec` in the kubeconfig needs `command` and `apiVersion`")
+            raise ConfigError("the `exec` section of the kubeconfig user needs both `command` and `apiVersion`")
         child = await self._start(interactive=self._is_interactive())
         try:
             async with asyncio.timeout(None if self.attended else UNATTENDED_TIMEOUT):
@@ -75,10 +75,10 @@ class CredentialPlugin:
     def _is_interactive(self) -> bool:
         mode = self.settings.interactive_mode or "IfAvailable"
         if mode not in ("Never", "IfAvailable", "Always"):
-            raise self._error(f"has the interactiveMode {mode!r}; use Never, IfAvailable or Always")
+            raise self._error(f"has an invalid interactiveMode {mode!r}; use Never, IfAvailable or Always")
         available = self.attended and os.isatty(_STDIN)
         if mode == "Always" and not available:
-            raise self._error("needs a terminal (interactiveMode: Always), and standard input is not one")
+            raise self._error("needs a terminal (interactiveMode: Always), but standard input is not a terminal")
         return available and mode != "Never"
 
     async def _start(self, *, interactive: bool) -> asyncio.subprocess.Process:

@@ -252,7 +252,7 @@ def _with_user(config: ClientConfig, user: User) -> ClientConfig:
     )
     key = _pem(user.client_key_data, "client-key-data") if user.client_key_data else None
     if (certificate or user.client_certificate) and not (key or user.client_key):
-        raise ConfigError("the user has a client certificate but no key; add client-key or client-key-data")
+        raise ConfigError("the kubeconfig user has a client certificate but no key; add client-key or client-key-data")
     token_file = Path(user.token_file) if user.token_file else None
     if token_file is not None and not _has_token(token_file):
         if not user.token:
@@ -305,7 +305,7 @@ def _impersonation(user: User) -> tuple[tuple[str, str], ...]:
             "impersonating a group, UID or extra field needs a user too; add --as, or `as` in the kubeconfig"
         )
     if not all(value.isprintable() for _, value in headers):
-        raise ConfigError("a name to impersonate contains a control character; remove it")
+        raise ConfigError("the user, group, UID or extra field to impersonate contains a control character; remove it")
     return headers
 
 

@@ -106,7 +106,7 @@ class Webhooks:
             return _refusal(400, str(error))
         except TimeoutError:
             if review is None:
-                return _refusal(408, "the review did not arrive in time")
+                return _refusal(408, "timed out reading the request body")
             _logger.warning("%s: %s %s timed out after %g s", request.path, review.operation, review.name, seconds)
             answer = deny(f"the webhook timed out after {seconds:g} s; try again", code=504, reason="Timeout")
         return web.Response(body=encode_answer(review, answer), content_type="application/json")
@@ -133,7 +133,7 @@ class Webhooks:
                 if size > MAX_BODY:
                     raise _too_large()
                 if self._buffered > MAX_BUFFERED:
-                    raise web.HTTPServiceUnavailable(text="too many concurrent reviews; try again")
+                    raise web.HTTPServiceUnavailable(text="too many concurrent admission requests; try again")
         finally:
             self._buffered -= size
         return b"".join(parts)
@@ -153,7 +153,9 @@ async def _judged(handler: Handler, review: AdmissionRequest, path: str) -> Admi
 
 def _too_large() -> web.HTTPException:
     return web.HTTPRequestEntityTooLarge(
-        max_size=MAX_BODY, actual_size=MAX_BODY + 1, text=f"the review is larger than {MAX_BODY} bytes (3 MiB)"
+        max_size=MAX_BODY,
+        actual_size=MAX_BODY + 1,
+        text=f"the admission request is larger than {MAX_BODY} bytes (3 MiB)",
     )
 
 

@@ -124,7 +124,7 @@ def decode_field(fields: Fields, name: str) -> Any:
     try:
         return msgspec.json.decode(fields[name])
     except _UNREADABLE as error:
-        raise ReviewError(f"the object's {name[:200]} cannot be read: {error}") from error
+        raise ReviewError(f"the object's field {name[:200]} cannot be read: {error}") from error
 
 
 def _fields(value: _Value, where: str) -> Fields | None:
@@ -251,7 +251,7 @@ def _head_of(body: bytes) -> _Head:
 def _check(head: _Head) -> None:
     if head.kind != KIND or head.api_version != API_VERSION:
         found = f"{head.api_version or '(no apiVersion)'} {head.kind or '(no kind)'}"
-        raise ReviewError(f"the body is {found[:200]}; only {API_VERSION} {KIND} is supported")
+        raise ReviewError(f"the request body has the type {found[:200]}; only {API_VERSION} {KIND} is supported")
 
 
 def encode_answer(request: AdmissionRequest, answer: Admitted) -> bytes:

@@ -264,4 +264,4 @@ def test_an_http_1_0_client_and_a_slow_body_are_answered(served: Served) -> None
     assert json.loads(answer)["response"]["allowed"]
     status, answer = served.post(f"{VALIDATE_NODEWRIGHT}?timeout=300ms", body, Content_Length=str(len(body) + 1))
     assert status == 408
-    assert answer == b"the review did not arrive in time\n"
+    assert answer == b"timed out reading the request body\n"

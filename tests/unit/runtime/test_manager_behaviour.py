@@ -416,7 +416,7 @@ async def test_a_stop_before_everything_has_started_stops_what_has() -> None:
 async def test_two_parts_of_one_name_are_refused() -> None:
     subject = manager()
     subject.add(Part("a", []), Stage.HTTP)
-    with pytest.raises(ValueError, match="two parts are named 'a'"):
+    with pytest.raises(ValueError, match="two components are named 'a'"):
         subject.add(Part("a", []), Stage.WARM)
 
 
