@@ -1,4 +1,4 @@
-"""``python -m nodewright``: the command ``nodewright`` where its script is not installed."""
+"""Runs the ``nodewright`` command as ``python -m nodewright``, for use when the script is not installed."""
 
 from nodewright.cli.main import main
 

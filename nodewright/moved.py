@@ -1,7 +1,8 @@
-"""The old import paths of this package and where they lead. Using one gives a `DeprecationWarning`.
+"""Maps this package's old import paths to their current paths. Using an old path gives a `DeprecationWarning`.
 
 When you move or rename a module or a name, add a row: `"old.module": "new.module"`, which covers submodules, or
-`"old.module:Name": "new.module:Name"`. Earlier rows need no change, since a new path may move again. Keep it sorted.
+`"old.module:Name": "new.module:Name"`. If a path moves a second time, add another row and leave the existing row
+unchanged. Keep the rows sorted.
 """
 
 from controller_runtime.forwarding import forward

@@ -15,11 +15,11 @@ def printable(text: str, *, one_line: bool = False) -> str:
 
 
 def counted(number: int, what: str) -> str:
-    """`1 node`, `2 nodes`."""
+    """Return the number followed by the noun in the singular or plural, such as `1 node` or `2 nodes`."""
     return f"{number} {what}" if number == 1 else f"{number} {what}s"
 
 
 def shortened(names: Sequence[str], most: int | None) -> str:
-    """The first names, and how many more there are; `most` None: all of them."""
+    """Join at most `most` names and count the rest, such as `a, b and 3 more`. If `most` is None, join all names."""
     more = 0 if most is None else len(names) - most
     return ", ".join(names) if more <= 0 else f"{', '.join(names[:most])} and {more} more"

@@ -1,4 +1,4 @@
-"""Names the invisible characters that break YAML copied from web pages, chats and word processors."""
+"""Detects invisible characters that break YAML, which often come from web pages, chats and word processors."""
 
 import re
 import unicodedata
@@ -22,7 +22,10 @@ _MISPLACED_COLON: Final = "mapping values are not allowed here"
 
 
 def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
-    """Return the line of a YAML error (0 if unknown) and its cause, naming an invisible character if one is near."""
+    """Return the line number of a YAML error (0 if unknown) and a description of its cause.
+
+    If there is an invisible character near the error, the description names that character.
+    """
     mark = getattr(error, "problem_mark", None)
     problem = str(getattr(error, "problem", None) or getattr(error, "reason", None) or error)
     if isinstance(error, yaml.reader.ReaderError) and isinstance(error.character, int):

@@ -44,13 +44,13 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
     """Turns parsed YAML into the JSON values that kubectl would send."""
 
     def resolve(self, kind: type[yaml.Node], value: Any, implicit: Any) -> Any:
-        """Return the tag of a node. A plain scalar's tag depends on its text."""
+        """Return the YAML tag (the type) of a YAML node. For an unquoted scalar, the tag depends on the text."""
         if kind is yaml.ScalarNode and implicit[0]:
             return _PREFIX + _kind_of(str(value))
         return super().resolve(kind, value, implicit)  # type: ignore[no-untyped-call]
 
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
-        """Expand `<<` in place. Later keys win, so a merge overrides the object's own earlier keys."""
+        """Expand the YAML merge key `<<` in place. Merged keys override the keys that are written before the `<<`."""
         taken = []
         for pair in node.value:
             part = yaml.MappingNode(node.tag, [pair], node.start_mark, node.end_mark)
@@ -60,7 +60,7 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
         node.value = taken
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
-        """Construct a node's value, and reject tags that JSON cannot represent."""
+        """Construct the value of a YAML node, and reject tags that JSON cannot represent."""
         if node.tag not in _TAGS:
             _refuse(node, f"the tag {node.tag.removeprefix(_PREFIX)!r} has no JSON equivalent")
         if isinstance(node, yaml.ScalarNode):
@@ -68,7 +68,7 @@ class _Values(yaml.constructor.SafeConstructor, yaml.resolver.Resolver):
         return super().construct_object(node, deep)
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        """Construct an object. Duplicate keys are rejected, and other scalar keys become strings."""
+        """Construct an object. Scalar keys are converted to strings, and duplicate keys are rejected."""
         own = {id(key) for key, _ in node.value if key.tag != _PREFIX + "merge"}
         self.flatten_mapping(node)
         found: dict[Any, Any] = {}
@@ -126,7 +126,7 @@ class Loader(_Values, yaml.SafeLoader):
 class _ExportLoader(_Values, yaml.composer.Composer):
     """Loads the same values with libyaml's parser, which is several times faster on exports of a whole cluster.
 
-    Nodes are composed in Python because libyaml's composer crashes on deeply nested input.
+    The YAML node tree is still built in Python, because libyaml crashes when it builds the tree of deeply nested input.
     """
 
     def __init__(self, text: str) -> None:
@@ -138,7 +138,7 @@ class _ExportLoader(_Values, yaml.composer.Composer):
 
 
 class Dumper(yaml.SafeDumper):
-    """Writes YAML that kubectl reads back unchanged: it also quotes strings such as `y` and `1e3`."""
+    """Writes YAML that kubectl reads back unchanged. Unlike PyYAML's dumper, it quotes strings like `y` and `1e3`."""
 
     def represent_str(self, data: str) -> yaml.ScalarNode:
         """Quote a string that kubectl would read as another type."""
@@ -152,7 +152,7 @@ def load_all(text: str) -> list[Any]:
     """Return the value of every JSON or YAML document in the text.
 
     Raises:
-        yaml.YAMLError: the text is neither.
+        yaml.YAMLError: the text is neither JSON nor YAML.
         RecursionError: the text is nested too deeply.
     """
     documents = _json_stream(text, starts=("{", "["))
@@ -175,7 +175,7 @@ def _values(loader: Loader | _ExportLoader) -> list[Any]:
 
 
 def _json_stream(text: str, *, starts: tuple[str, ...]) -> list[Any] | None:
-    """Return the JSON documents that follow each other in the text, or None if it is something else."""
+    """Parse the text as a sequence of JSON documents. Return None if it is not such a sequence."""
     decoder = json.JSONDecoder(parse_float=lambda number: _as_json(float(number)))
     at, found = _after_blanks(text, 0), []
     while text.startswith(starts, at):
@@ -197,7 +197,7 @@ def check_size(node: yaml.Node, *, most: int = MOST_VALUES) -> None:
     """Check the size of a document with its aliases expanded.
 
     Raises:
-        yaml.YAMLError: it has more than `most` values, or an anchor contains itself.
+        yaml.YAMLError: the document has more than `most` values, or an anchor contains itself.
     """
     sizes: dict[int, int] = {}
     under_way: set[int] = set()
@@ -288,7 +288,7 @@ def _readable(node: yaml.Node, text: str) -> str:
 
 
 def key_of(node: yaml.ScalarNode) -> str:
-    """Return a key as the string that it becomes in JSON.
+    """Convert a YAML mapping key to the string that kubectl would use as the JSON key.
 
     Raises:
         yaml.YAMLError: the key is null or is not a JSON value.

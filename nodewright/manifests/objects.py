@@ -19,7 +19,9 @@ class ObjectsError(ValueError):
 
 
 def objects_in(text: str, *, plural: str) -> list[dict[str, Any]]:
-    """Return every object in the text, with lists flattened. `plural` names the expected objects in errors.
+    """Return every object in the text, with lists flattened.
+
+    `plural` is the word for the expected objects in error messages, such as "nodes".
 
     Raises:
         ObjectsError: the text is empty, is neither JSON nor YAML, or holds something other than objects.
@@ -52,7 +54,7 @@ def fill_empty_metadata(fields: dict[str, Any]) -> None:
 def _flatten(value: Any, kind: str, plural: str) -> Iterator[dict[str, Any]]:
     """Yield the objects in a value, with lists expanded.
 
-    Items of a typed list, such as `PodList`, get its item kind.
+    The items of a typed list get their kind from the list. For example, the items of a `PodList` get the kind `Pod`.
     """
     if isinstance(value, list):
         for item in value:

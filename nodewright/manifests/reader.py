@@ -1,7 +1,8 @@
 """Reads manifests and reports their errors with line numbers.
 
 It accepts multi-document YAML or JSON from files, directories and standard input (`-`), and expands Lists. It reports
-the errors of `api.validation`, as admission does, and what `kubectl apply` rejects: unknown fields and duplicate keys.
+the same validation errors as the admission webhook (see `api.validation`). Like `kubectl apply`, it also rejects
+unknown fields and duplicate keys.
 """
 
 import codecs
@@ -47,7 +48,7 @@ class ManifestError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """One object of a file. `source` is the file's name as given."""
+    """One Kubernetes object from a manifest file. `source` is the file name as the user wrote it."""
 
     source: str
     line: int
@@ -146,7 +147,10 @@ def files_of(files: Iterable[str]) -> Iterator[str]:
 
 
 def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
-    """Return a file's name for messages and its text; `-` is standard input. Raises ManifestError."""
+    """Read a file, or standard input for `-`. Return the name to show in messages, and the text.
+
+    Raises ManifestError if the file cannot be read.
+    """
     source = "stdin" if file == "-" else file
     try:
         return source, standard_input() if file == "-" else text_of(Path(file))
@@ -160,7 +164,10 @@ def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
 
 
 def text_of(file: Path) -> str:
-    """Return the text of a file. It may be UTF-8, or UTF-16 with a byte order mark, as PowerShell's `>` writes it."""
+    """Decode the contents of a file.
+
+    The encoding may be UTF-8, or UTF-16 with a byte order mark, which is what PowerShell's `>` writes.
+    """
     return _decode(file.read_bytes())
 
 
@@ -302,7 +309,7 @@ def _metadata_faults(metadata: object) -> Iterator[Fault]:
 
 
 def _steps(path: str) -> list[str]:
-    """Split a path such as `spec.packages[a.b].version` into steps. The text in brackets is always one step."""
+    """Split a path such as `spec.packages[a.b].version` into segments. Text in brackets is always one segment."""
     steps, word, depth = [], "", 0
     for letter in path:
         if letter == "[" and depth == 0:
@@ -336,7 +343,10 @@ def _child(node: yaml.Node, step: str) -> yaml.Node | None:
 
 
 def _key(node: yaml.Node, step: str) -> tuple[yaml.Node, yaml.Node] | None:
-    """Return the key node and value node at this step. For a sequence, both are the item."""
+    """Return the YAML nodes of the key and the value that one path segment selects.
+
+    If `node` is a sequence, the selected item is returned as both key and value.
+    """
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             if isinstance(key, yaml.ScalarNode) and kubectl_yaml.key_of(key) == step:

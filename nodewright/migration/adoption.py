@@ -33,12 +33,14 @@ def adopt(
 ) -> NodePlan | None:
     """Return a plan that copies these NodeWrights' legacy node data to the new prefix, or None if all is copied.
 
-    `lasting` names the NodeWrights that cannot uninstall any package. `adopted` names other NodeWrights, whose nodes
-    are already adopted.
+    `lasting` names the NodeWrights that cannot uninstall any package. `adopted` names the NodeWrights that have already
+    finished adopting their nodes.
 
-    The `ignore` label is copied only at the node's first adoption. If the new label is missing after that, a user
-    removed it. Nothing but conditions is copied for a NodeWright that was deleted and recreated: the node has kept its
-    state, and a current cordon no longer belongs to the old operator.
+    The `ignore` label is copied only the first time that the node is adopted, so that a user can remove the new label
+    afterwards.
+
+    If a NodeWright was deleted and recreated, only its conditions are copied. The node still has this operator's node
+    state in that case, and any cordon on the node was not set by the old operator.
     """
     meta = node.metadata
     known = _known(node, crs)
@@ -70,9 +72,9 @@ def is_to_be_ignored(node: Node, crs: Collection[str], adopted: Collection[str])
 def not_taken_over(node: Node) -> frozenset[str]:
     """Return the NodeWrights for which the node has legacy state but no annotation from this operator.
 
-    If such a NodeWright has finished adoption, the old operator prepared the node during a rollback. A node that was
-    reset does not match, because a reset removes only the node state annotation. The result includes `EVERY_CR` if the
-    node joined with the legacy `ignore` label.
+    This finds the nodes that the old operator prepared while the migration was rolled back. A node that a user has
+    reset is not reported, because a reset removes only the node state annotation. If the node has the legacy `ignore`
+    label and this operator has never written to the node, the result includes `EVERY_CR`.
     """
     annotations, labels = node.metadata.annotations, node.metadata.labels
     found = (key.removeprefix(_OLD_STATE) for key in annotations if key.startswith(_OLD_STATE))
@@ -93,8 +95,9 @@ def is_given_back(node: Node, cr: str) -> bool:
     A deletion removes the status annotation but keeps the version annotation (RTR-2). If the deletion uninstalled
     packages, the legacy annotations are out of date.
 
-    A NodeWright that is only waiting has both annotations, so it does not match. An example is a NodeWright that a user
-    created next to its Skyhook and only later annotated as its mirror.
+    The result is False for a NodeWright that exists but has not started on the node, because the node then has both
+    annotations. This happens, for example, if a user creates a NodeWright by hand and later annotates it as a Skyhook's
+    mirror.
     """
     annotations = node.metadata.annotations
     return keys.VERSION_PREFIX + cr in annotations and keys.STATUS_PREFIX + cr not in annotations

@@ -28,7 +28,7 @@ class PlanAgain(Protocol):
     """Requests a reconcile of a NodeWright."""
 
     def __call__(self, name: str, *, after: float = 0.0, trigger: str) -> None:
-        """Enqueue the NodeWright after `after` seconds. `trigger` is a low-cardinality name for the cause."""
+        """Enqueue the NodeWright after `after` seconds. `trigger` names the cause and must have few distinct values."""
 
 
 @dataclass(frozen=True, slots=True)

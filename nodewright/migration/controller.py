@@ -127,7 +127,10 @@ class Migration:
                 self._add(_TAKEOVER, "NodeWright")
 
     def _node_changed(self, change: Change[Node]) -> None:
-        """Queue the adoption of a node that the old operator prepared, even if all other nodes are already adopted."""
+        """Queue an adoption if the changed node has legacy state that has not been copied yet.
+
+        This applies even after the NodeWright has finished adopting its other nodes.
+        """
         if change.new is not None and is_marked_anew(change) and not_taken_over(change.new):
             self._add(_TAKEOVER, "Node")
 

@@ -26,12 +26,12 @@ _ALLOWED: Final = Verdict()
 
 
 def review_create(kind: str, name: str) -> Verdict:
-    """Allow the create, so that a backup can be restored, and warn that the kind is deprecated."""
+    """Allow the creation of a legacy object, so that backups can be restored, but warn that the kind is deprecated."""
     new = _new_kind(kind)
     return Verdict(
         warnings=(
-            f"{kind} of {legacy.API_VERSION} is deprecated and read-only after creation: it is mirrored to "
-            f"{new} {name} of {keys.API_VERSION}; create a {new} instead",
+            f"{kind} of {legacy.API_VERSION} is deprecated and read-only after creation. This object is mirrored to "
+            f"{new} {name} of {keys.API_VERSION}. In future, use that kind directly",
         )
     )
 
@@ -43,7 +43,7 @@ def review_update(kind: str, old: Mapping[str, Any], new: Mapping[str, Any]) -> 
         return _ALLOWED
     name = str(_metadata(new).get("name") or _metadata(old).get("name") or "")
     return Verdict(
-        refusal=f"{kind} {name} of {legacy.API_VERSION} is read-only: {', '.join(changed)} changed. "
+        refusal=f"{kind} {name} of {legacy.API_VERSION} is read-only, so its {', '.join(changed)} cannot be changed. "
         f"{under_another_name(kind, name) or _way_out(kind, name)}"
     )
 
@@ -56,7 +56,7 @@ def review_policy_delete(name: str, skyhooks: Iterable[tuple[str, str]]) -> Verd
     shown = ", ".join(users[:10])
     return Verdict(
         refusal=f"{legacy.POLICY_KIND} {name} of {legacy.API_VERSION} is used by Skyhook {shown}; "
-        "delete each Skyhook first (its NodeWright is kept)"
+        "delete each listed Skyhook first. Deleting a Skyhook does not delete its NodeWright"
     )
 
 
@@ -73,10 +73,11 @@ def _way_out(kind: str, name: str) -> str:
     )
     old_plural = legacy.SKYHOOK_PLURAL if kind == legacy.SKYHOOK_KIND else legacy.POLICY_PLURAL
     return (
-        f"Change {new} {name} instead (kubectl edit {plural}.{keys.GROUP} {name}). "
-        f"It mirrors the legacy {kind} until you delete that (kubectl delete {old_plural}.{legacy.GROUP} {name}), "
-        f"which does not affect the {new} or its nodes. "
-        f"If there is no {new} {name}, create it with the annotation {keys.MIRRORED_FROM}={name}"
+        f"Change the new {new} {name} instead (kubectl edit {plural}.{keys.GROUP} {name}). "
+        f"That change is reverted unless you first delete the legacy {kind} "
+        f"(kubectl delete {old_plural}.{legacy.GROUP} {name}). "
+        f"The deletion does not affect the new {new} or its nodes. "
+        f"If the new {new} does not exist, create it with the annotation {keys.MIRRORED_FROM}={name}"
     )
 
 

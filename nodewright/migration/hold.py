@@ -21,7 +21,11 @@ _NAMES_SHOWN: Final = 10
 _AT_REST: Final = frozenset({"", "complete", "paused", "disabled"})
 """The statuses in which the old operator has nothing in progress. Any other status counts as busy."""
 
-_READING = Reason(Code.LEGACY_HOLD, "waiting for the list of Skyhooks", "the operator has listed them")
+_READING = Reason(
+    Code.LEGACY_HOLD,
+    "checking whether the old operator is still working on any Skyhook",
+    "the API server returns the list of Skyhooks",
+)
 ADOPTION = Reason(Code.ADOPTION, "adopting its nodes from the old operator", "the legacy state of each node is copied")
 """The reason that a mirrored NodeWright shows until its nodes are adopted."""
 
@@ -44,7 +48,8 @@ def settles_in(skyhooks: Iterable[LegacyObject], now: float) -> float:
     """Return how many seconds to wait for the old operator to give newly created Skyhooks a status, or 0.
 
     A Skyhook without a status does not block adoption (MIG-3), but adopting its nodes right after its creation would
-    race with the old operator. A creation time more than `SETTLING_SECONDS` in the future is clock skew and is ignored.
+    race with the old operator. A Skyhook is ignored if clock skew puts its creation time more than `SETTLING_SECONDS`
+    in the future.
     """
     waits = (
         SETTLING_SECONDS - (now - made)
@@ -66,8 +71,8 @@ def reason(holding: tuple[Holder, ...]) -> Reason:
     shown = shortened([f"{each.name} ({each.status})" for each in holding], _NAMES_SHOWN)
     return Reason(
         Code.LEGACY_HOLD,
-        f"the old operator is still working on {_skyhooks(holding)} {shown}, so no node is adopted",
-        "the old operator finishes, or you delete each listed Skyhook if that operator is stopped",
+        f"the old operator is still working on {_skyhooks(holding)} {shown}, so no node is adopted or started",
+        "the old operator finishes or, if it is no longer running, you delete each listed Skyhook",
     )
 
 
@@ -86,13 +91,13 @@ def gate(
 ) -> MigrationHold:
     """Return what the migration forbids in a reconcile of this NodeWright.
 
-    `known` is whether the legacy objects have been listed. `followed` is whether the NodeWright's Skyhook exists.
-    `failure` is the error that blocks adoption. `late` names the nodes that the old operator prepared after the first
-    adoption and that are not adopted yet.
+    `holding` has the Skyhooks that the old operator is still working on. `known` is whether the legacy objects have
+    been listed. `followed` is whether the NodeWright's Skyhook exists. `failure` is the error that blocks adoption.
+    `late` names the nodes that the old operator prepared after the first adoption and that are not adopted yet.
 
-    A mirrored NodeWright writes to no node until all its nodes are adopted, so adoption can assume that a missing label
-    or annotation was never set (MIG-4). After adoption, the NodeWright starts no work while a rollback has the old
-    operator working again.
+    A mirrored NodeWright writes to no node until all its nodes are adopted. Adoption can therefore assume that a
+    missing label or annotation was never set (MIG-4). If the migration is rolled back after adoption, the NodeWright
+    starts no work for as long as the old operator is working.
     """
     held = reason(holding) if holding else None if known else _READING
     mirrored = is_mirror(meta)

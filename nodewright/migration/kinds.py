@@ -23,7 +23,7 @@ LEGACY_POLICY: Final = Resource(
 
 
 class LegacyKinds:
-    """The stores of the legacy kinds. They are up to date while the kinds are served, and empty otherwise."""
+    """The caches of Skyhooks and legacy DeploymentPolicies. A cache is empty while its CRD is not installed."""
 
     def __init__(self, client: WatchClient, *, clock: Clock) -> None:
         self._kinds = tuple(

@@ -1,7 +1,7 @@
-"""Tracks the nodes that the old operator prepared during a rollback and that still need adoption (MIG-4).
+"""Tracks nodes that need adoption after their NodeWright has already adopted its other nodes (MIG-4).
 
-Their NodeWright had already finished adopting its other nodes. The set is updated as nodes change, because every
-reconcile reads it.
+Such nodes appear if the migration is rolled back and the old operator prepares more nodes. Every reconcile reads this
+set of nodes, so it is updated as nodes change instead of being recomputed.
 """
 
 from controller_runtime.cache import Change, Store
@@ -19,7 +19,7 @@ def is_marked_anew(change: Change[Node]) -> bool:
 
 
 class Latecomers:
-    """Tracks the nodes that are not adopted yet, and for which NodeWrights each node has legacy state."""
+    """Maps each node that is not adopted yet to the NodeWrights whose legacy state is on that node."""
 
     def __init__(self, nodes: Store[Node]) -> None:
         self._by_node: dict[str, frozenset[str]] = {}
@@ -33,7 +33,10 @@ class Latecomers:
 
     @property
     def prepared(self) -> frozenset[str]:
-        """The NodeWrights with legacy state on a node that is not adopted yet. An `ignore` label is not state."""
+        """The NodeWrights whose legacy state is on at least one node that is not adopted yet.
+
+        A legacy `ignore` label alone does not count as state.
+        """
         return frozenset().union(*self._by_node.values()) - {EVERY_CR}
 
     def _changed(self, change: Change[Node]) -> None:

@@ -62,7 +62,7 @@ class LegacyObject(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def reported_status(self) -> str:
-        """The Status that the old operator last set; empty when it set none, `unknown` when it cannot be read."""
+        """The status that the old operator last reported. It is empty if there is none, and `unknown` if unreadable."""
         try:
             return _status.decode(self.status).status
         except (msgspec.DecodeError, UnicodeDecodeError):

@@ -1,7 +1,7 @@
 """Computes the write that keeps a mirror equal to its legacy object (MIG-1, MIG-1a).
 
-A mirror is the copy of a legacy object in the new API group. Specs are compared with all defaults filled in, so a
-legacy CRD with fewer defaults causes no write.
+A mirror is the copy of a legacy object in the new API group. Both specs are compared with all defaults filled in. A
+field that only the new CRD defaults is therefore not a difference.
 """
 
 from collections.abc import Collection, Mapping
@@ -67,7 +67,7 @@ class Foreign:
 
 @dataclass(frozen=True, slots=True)
 class Waits:
-    """The Skyhook's policy has not been mirrored yet."""
+    """The Skyhook cannot be mirrored yet, because its DeploymentPolicy must be mirrored first."""
 
     policy: str
 
@@ -125,18 +125,22 @@ def mirror_policy(policy: LegacyObject, current: DeploymentPolicyObject | None) 
 
 
 def under_another_name(kind: str, name: str) -> str:
-    """Return advice for a Skyhook whose name is invalid for a NodeWright (CON-9), and "" for any other object."""
+    """Return instructions for migrating a Skyhook whose name is too long for a NodeWright (CON-9).
+
+    Return "" for any other object.
+    """
     if kind != legacy.SKYHOOK_KIND or not name_faults(name):
         return ""
     return (
-        f"The name is too long for a {keys.NODEWRIGHT_KIND}. Create a paused one with a shorter name, and record the "
-        "installed packages (kubectl nodewright update-state NAME PACKAGE VERSION config complete --add). "
-        "Then resume it and delete the Skyhook"
+        f"The name is too long for a {keys.NODEWRIGHT_KIND}. Create a paused NodeWright with a shorter name. "
+        "Mark each installed package as complete "
+        "(kubectl nodewright update-state NAME PACKAGE VERSION config complete --add). "
+        "Then resume the NodeWright and delete the Skyhook"
     )
 
 
 def can_uninstall(raw: msgspec.Raw | bytes) -> bool:
-    """Whether any package in this spec has `uninstall.enabled`, and so may have been removed from a node."""
+    """Whether any package in this spec sets `uninstall.enabled`. Such a package may have been removed from a node."""
     packages = _object(raw).get("packages")
     found = packages.values() if isinstance(packages, dict) else ()
     return any(isinstance(each, dict) and _is_enabled(each.get("uninstall")) for each in found)
@@ -149,8 +153,8 @@ def _is_enabled(uninstall: object) -> bool:
 def skyhook_spec(raw: msgspec.Raw | bytes) -> dict[str, Any]:
     """Return the Skyhook's spec without the fields that a NodeWright does not have.
 
-    `packages.*.name` appears in exported objects (MIG-1a). `pause` was a field in old CRDs and is now an annotation
-    (CON-4a).
+    Two fields are dropped. `packages.*.name` appears in Skyhooks that were exported from a cluster (MIG-1a). `pause`
+    was a field in old CRDs and is now an annotation (CON-4a).
     """
     spec = {name: value for name, value in _object(raw).items() if name != "pause"}
     packages = spec.get("packages")
@@ -166,7 +170,7 @@ def _nameless(package: Any) -> Any:
 
 
 def _settled(source: LegacyObject, current: Mirrored | None) -> Outcome | None:
-    """Return the outcome if it does not depend on the specs, otherwise None."""
+    """Return the `Outcome` if it can be decided without comparing the two specs, otherwise None."""
     if source.metadata.deletion_timestamp is not None:
         return RemoveFinalizer() if legacy.FINALIZER in source.metadata.finalizers else _SAME
     if current is None:

@@ -1,7 +1,7 @@
-"""Creates and updates mirrors as the module `mirror` decides, one legacy object at a time (MIG-1, MIG-1a).
+"""Creates and updates mirrors, which are the copies of legacy objects in the new API group (MIG-1, MIG-1a).
 
-If admission rejects a mirror, or another object already has the mirror's name, the legacy object gets one Warning
-event.
+The module `mirror` decides what to write. If admission rejects a mirror, or another object already has the mirror's
+name, the legacy object gets one Warning event.
 """
 
 import logging
@@ -55,7 +55,7 @@ class Mirroring:
     def unseen(self) -> bool:
         """Whether any Skyhook is still waiting for its first reconcile.
 
-        Until then, it is unknown where its NodeWright will come in the order of NodeWrights.
+        Until that reconcile, the Skyhook may have no NodeWright, so the order in which NodeWrights run is not known.
         """
         return any(each.name not in self._looked for each in self._kinds.skyhooks.values())
 
@@ -96,7 +96,7 @@ class Mirroring:
         return await self._carry_out(outcome, source, current, LEGACY_POLICY, store, writes.POLICY, self._view.policies)
 
     def _policies_to_come(self) -> set[str]:
-        """Return the legacy policies, except those for which a mirroring problem was reported."""
+        """Return the legacy DeploymentPolicies that can be expected to get a mirror: those with no reported problem."""
         refused = {name for kind, name in self._said if kind == legacy.POLICY_KIND}
         return {each.name for each in self._kinds.policies.values()} - refused
 
@@ -117,15 +117,16 @@ class Mirroring:
                 await self._let_go(resource, source, store)
             case mirror.Refused():
                 way_out = mirror.under_another_name(resource.kind, source.name) or (
-                    f"If you can no longer edit this object, replace it: create a valid {new.kind} with the same name "
-                    f"and the annotation {keys.MIRRORED_FROM}={source.name}"
+                    f"If you can no longer edit this legacy object, create a valid {new.kind} yourself, with the same "
+                    f"name and the annotation {keys.MIRRORED_FROM}={source.name}"
                 )
                 text = f"not mirrored to {new.kind} {source.name}: {outcome}. {way_out}"
                 self._say(resource, source, "MirrorRefused", text)
             case mirror.Foreign():
                 text = (
-                    f"not mirrored: {new.kind} {source.name} already exists and is not a mirror; rename one of them, "
-                    f"or annotate it with {keys.MIRRORED_FROM}={source.name} to make it mirror this {resource.kind}"
+                    f"not mirrored: a separate {new.kind} named {source.name} already exists in {keys.GROUP}. "
+                    f"Recreate one of the two objects under another name. Or, to overwrite that {new.kind}'s spec "
+                    f"with this object's, annotate the {new.kind} with {keys.MIRRORED_FROM}={source.name}"
                 )
                 self._say(resource, source, "MirrorBlocked", text)
             case mirror.Waits():
@@ -140,7 +141,7 @@ class Mirroring:
     async def _let_go(self, resource: Resource, source: LegacyObject, store: Store[Any]) -> None:
         """Remove the old operator's finalizer.
 
-        Record an event if that is rejected, since deletion is blocked (MIG-1).
+        If the API server rejects the removal, record an event, because the object cannot be deleted (MIG-1).
         """
         try:
             await writes.remove_finalizer(self._client, store, source, resource)
@@ -176,7 +177,7 @@ class Mirroring:
         except ApiError as error:
             if error.status not in (400, 403, 422) or await self._moved(error, current, new, source.name, cache):
                 raise
-            text = f"not mirrored to {new.kind} {source.name}: the API server rejected it: {error.message}"
+            text = f"not mirrored to {new.kind} {source.name}: the API server rejected the write: {error.message}"
             self._say(resource, source, "MirrorRefused", text)
             key = (resource.kind, source.name)
             self._refusals[key] = self._refusals.get(key, 0) + 1
@@ -235,5 +236,5 @@ def mirror_reference(meta: Any) -> ObjectReference:
 
 
 def users_of(policy: str, skyhooks: Callable[[], Any]) -> list[str]:
-    """Return the Skyhooks that use the policy and may be waiting for its mirror (ADM-2)."""
+    """Return the names of the Skyhooks that use this DeploymentPolicy. They cannot be mirrored before it is (ADM-2)."""
     return [each.name for each in skyhooks() if mirror.skyhook_spec(each.spec).get("deploymentPolicy") == policy]

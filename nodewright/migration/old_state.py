@@ -13,7 +13,9 @@ _entries = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 def taken_over(state: str) -> str:
-    """Convert legacy node state: normalize versions, and set `generation` on each `apply` in progress (CON-10).
+    """Convert the old operator's node state to this operator's format (CON-10).
+
+    This normalizes versions, and sets `generation` on each entry whose `apply` stage is in progress.
 
     Without a generation, the entry would count as not started, and an uninstall would leave the package's files on the
     host.
@@ -34,9 +36,11 @@ def taken_over(state: str) -> str:
 def with_whole_versions(state: str) -> str:
     """Normalize the versions that the old operator accepted and admission now rejects (`1.2`, `v1.2.0`).
 
-    An entry gets the same version that the user must write in the corrected spec, so the state is readable and no stage
-    runs again. If an entry for the normalized version already exists, that entry is newer and is kept. `null`, which Go
-    writes for a nil map, becomes `{}`.
+    The user has to correct such a version in the spec. The node state entry gets the same corrected version, so that it
+    is valid and no stage runs again. If an entry for the corrected version already exists, that entry is newer and is
+    kept.
+
+    A state of `null`, which Go writes for a nil map, becomes `{}`.
     """
     if state.strip() == "null":
         return "{}"

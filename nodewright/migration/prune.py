@@ -35,9 +35,9 @@ def due_at(meta: ObjectMeta, delay: float) -> float | None:
 def prune(node: Node, due: Collection[str], *, shared: bool) -> NodePlan | None:
     """Return the plan that removes the legacy data of the `due` NodeWrights from the node, or None if it has none.
 
-    The `ignore` label and the `autoTaint_` annotations belong to no single NodeWright, so they are removed last. That
-    needs two things: `shared` is true, meaning that the cleanup delay of every NodeWright has passed, and the node has
-    no annotation of a Skyhook that was never mirrored.
+    The `ignore` label and the `autoTaint_` annotations belong to no single NodeWright, so they are removed last. They
+    are removed only if `shared` is true and the node has no legacy annotation of any other Skyhook. The caller sets
+    `shared` once the cleanup delay has passed for every NodeWright.
     """
     annotations, labels = node.metadata.annotations, node.metadata.labels
     doomed = [key for cr in due for key in annotation_keys(cr) if key in annotations]

@@ -37,7 +37,10 @@ from nodewright.words import counted
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
 NODES_A_PASS: Final = 400
-"""The most nodes that one reconcile writes, to meet its deadline. The next reconcile starts immediately."""
+"""The maximum number of nodes that one reconcile writes, so that it does not time out.
+
+If more nodes remain, the next reconcile starts immediately.
+"""
 _AT_ONCE: Final = 0.01
 _RETRY: Final = Doubling(first=1.0, longest=60.0)
 _LONGEST_WAIT: Final = 3600.0
@@ -136,8 +139,8 @@ class Takeover:
     async def look(self, *, unseen: bool) -> Result:
         """Run one reconcile of adoption and cleanup.
 
-        `unseen` means that a Skyhook may still get a mirror. Adoption waits in that case, so that each node is written
-        only once.
+        `unseen` is true if a Skyhook has not been reconciled yet, so its NodeWright may still be created. Adoption
+        waits in that case, so that each node is written only once.
         """
         holding = hold.holders(self._kinds.skyhooks.values())
         self._tell_hold(holding)
@@ -169,7 +172,10 @@ class Takeover:
     # --- hold ---------------------------------------------------------------------------------------------------------
 
     def _tell_hold(self, holding: tuple[Holder, ...]) -> None:
-        """Log changes in which Skyhooks block adoption, and emit events on them and on all NodeWrights (MIG-3)."""
+        """Report which Skyhooks block adoption (MIG-3).
+
+        Log the list whenever it changes, and emit an event on each blocking Skyhook and on every NodeWright.
+        """
         if holding != self._holding:
             if holding:
                 _log.info("%s; until %s", hold.reason(holding).text, hold.reason(holding).release)
@@ -185,8 +191,8 @@ class Takeover:
             source = self._kinds.skyhooks.get(each.name)
             if source is not None and each.name not in before:
                 note = (
-                    f"this Skyhook is {each.status}, so NodeWright adopts no node until it is complete; "
-                    "if the old operator is stopped, delete the Skyhook to let its NodeWright continue"
+                    f"the migration to NodeWright is waiting for this Skyhook to complete (status: {each.status}). "
+                    "If the old operator is no longer running, delete the Skyhook so that the migration can continue"
                 )
                 self._event(legacy_reference(SKYHOOK, source), note)
         for cr in self._view.nodewrights.values():
@@ -265,7 +271,10 @@ class Takeover:
         return refused
 
     async def _at_work(self, crs: frozenset[str]) -> dict[str, str]:
-        """Return a message for each NodeWright that is blocked by a running pod of the old operator."""
+        """Find the NodeWrights whose adoption must wait for a running pod of the old operator.
+
+        Return a message for each.
+        """
         found = await writes.old_pods_at_work(self._client, crs, self._view.nodes.values())
         return {cr: pod.why for cr, pod in found.items()}
 
@@ -275,10 +284,13 @@ class Takeover:
         self._pruned.discard(cr.metadata.name)
 
     async def _adopt_late(self, crs: frozenset[str]) -> Result:
-        """Adopt the nodes that the old operator prepared during a rollback. Cleanup waits until they are adopted.
+        """Adopt the nodes that the old operator prepared while the migration was rolled back.
 
-        The cleanup delay restarts from a new adoption time. That time is written first: once a node's data is copied,
-        nothing shows that the delay has to restart.
+        Cleanup waits until they are adopted.
+
+        Each affected NodeWright gets a new adoption time, which restarts its cleanup delay. The time is written before
+        the nodes are adopted. In the opposite order, a crash between the two writes would leave no sign that the delay
+        must restart.
         """
         if fresh := self._latecomers.prepared & crs - self._stamped_anew:
             for each in list(self._view.nodewrights.values()):
@@ -338,7 +350,10 @@ class Takeover:
         return Result(requeue_after=min(*later, _LONGEST_WAIT)) if later else Result()
 
     def _gone(self) -> frozenset[str]:
-        """Return the names that have legacy data on nodes but no Skyhook or NodeWright, so no rollback is possible."""
+        """Return the names of deleted NodeWrights whose Skyhook is also gone, but whose legacy data is still on nodes.
+
+        No rollback is possible for them, so that data can be removed immediately.
+        """
         found = frozenset(cr for node in self._view.nodes.values() for cr in given_back(node))
         return frozenset(
             cr for cr in found if self._view.nodewrights.get(cr) is None and self._kinds.skyhooks.get(cr) is None
@@ -359,7 +374,10 @@ class Takeover:
     # --- nodes --------------------------------------------------------------------------------------------------------
 
     async def _write_nodes(self, change: Change, setback: _Setback) -> Result | None:
-        """Apply `change` to each node. Return None if there is nothing to write, otherwise when to reconcile again."""
+        """Apply `change` to each node.
+
+        Return None if no node needed a write. Otherwise return a `Result` that says when to reconcile again.
+        """
         plans: list[NodePlan] = []
         for node in self._view.nodes.values():
             plan = change(node)
@@ -372,7 +390,7 @@ class Takeover:
         refusals = await self._write_all([*plans[offset:], *plans[:offset]][:NODES_A_PASS])
         if refusals and len(refusals) == min(len(plans), NODES_A_PASS):
             name, text = next(iter(sorted(refusals.items())))
-            return setback.again(f"could not update {counted(len(refusals), 'node')}; node {name}: {text}")
+            return setback.again(f"could not update {counted(len(refusals), 'node')}; error on node {name}: {text}")
         return Result(requeue_after=_AT_ONCE)
 
     async def _write_all(self, plans: Collection[NodePlan]) -> dict[str, str]:

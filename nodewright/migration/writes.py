@@ -69,7 +69,7 @@ class _Head(msgspec.Struct, frozen=True):
 
     @property
     def is_at_work(self) -> bool:
-        """Whether a step (an init container) may still run. The main container does nothing on the host."""
+        """Whether the pod may still change the host. Only its init containers do that, not its main container."""
         ends = [each.state.terminated for each in self.status.init_container_statuses]
         done = sum(end is not None and end.exit_code == 0 for end in ends)
         return self.status.phase not in ("Succeeded", "Failed") and done < len(self.spec.init_containers)
@@ -86,7 +86,7 @@ class OldPod:
     @property
     def why(self) -> str:
         """The message that tells users which pod blocks adoption and how to resolve it."""
-        return f"pod {self.namespace}/{self.name} is still running on node {self.node}; wait for it or delete it"
+        return f"pod {self.namespace}/{self.name} is still running on node {self.node}; wait for the pod or delete it"
 
 
 class _PageMeta(msgspec.Struct, frozen=True, rename={"continue_": "continue"}):
@@ -181,8 +181,8 @@ async def remove_old_labels(client: Client, namespace: str, crs: Collection[str]
 async def old_pods_at_work(client: Client, crs: Collection[str], nodes: Iterable[Node]) -> dict[str, OldPod]:
     """Return, for each NodeWright, one pod of the old operator that still has steps to run on these nodes.
 
-    No stage may run while such a pod does (MIG-4). Nodes that are not Ready are ignored, because the status of their
-    pods is never updated.
+    No stage may start until these pods have finished (MIG-4). Nodes that are not Ready are ignored, because the status
+    of their pods is never updated.
     """
     ready = {node.name for node in nodes if _is_ready(node)}
     found: dict[str, OldPod] = {}

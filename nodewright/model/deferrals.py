@@ -1,17 +1,21 @@
-"""The pod lists and watches that the operator needs in order to defer nodes with protected pods (WRK-7, WRK-8)."""
+"""Says which pods the operator must monitor in order to postpone nodes that run protected pods (WRK-7, WRK-8)."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Deferrals:
-    """The nodes whose pods must be `listed` or `watched`. `oldest` is when the longest-deferred node began to wait."""
+    """The nodes whose pods the operator must monitor, because protected pods may postpone (defer) those nodes.
+
+    The operator must list the pods of the `listed` nodes periodically, and watch the pods of the `watched` nodes.
+    `oldest` is the time at which the longest-waiting node began to wait.
+    """
 
     listed: frozenset[str] = frozenset()
     watched: frozenset[str] = frozenset()
     oldest: float | None = None
     is_incomplete: bool = False
-    """The pods of a deferred node are not known yet, for example after the operator restarts.
+    """True if the pods of a deferred node are not known yet, for example after the operator restarts.
 
     That node may have no protected pods left, in which case it should start before the other nodes.
     """

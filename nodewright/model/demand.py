@@ -1,6 +1,6 @@
-"""Describes which nodes each NodeWright wants to start, so that all can share a MaintenancePolicy's budget.
+"""Describes which nodes each NodeWright wants to start, so that NodeWrights can share MaintenancePolicy budgets.
 
-A NodeWright's list of such requests is its `Demand` (BUD-8, BUD-9).
+A `Want` is one request to start nodes, and a `Demand` is the list of all requests of one NodeWright (BUD-8, BUD-9).
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from nodewright.model.reason import Code
 
 
 class Place(NamedTuple):
-    """A MaintenancePolicy that selects a node, and the node's domain.
+    """The name of a MaintenancePolicy that selects a node, and the node's domain (such as its rack) in that policy.
 
     The domain is "" if the policy has no topology.
     """
@@ -29,7 +29,7 @@ Site = tuple[Place, ...]
 
 
 class Need(NamedTuple):
-    """The nodes and domains that a `Group` would add to the usage of one MaintenancePolicy."""
+    """The nodes and domains that would newly count against one MaintenancePolicy if a `Group` of nodes started."""
 
     policy: str
     nodes: frozenset[str]
@@ -37,9 +37,10 @@ class Need(NamedTuple):
 
 
 class Group(msgspec.Struct, frozen=True, eq=False):
-    """Nodes that wait for their MaintenancePolicies to let them start, with the preferred node first.
+    """Nodes that are waiting for their MaintenancePolicies to let them start, in order of preference.
 
-    Unless the nodes must start `together`, they all have the same policies and domains (the same `Site`).
+    If `together` is true, the nodes must all start at the same time. Otherwise they may start separately, and they all
+    have the same policies and domains (the same `Site`).
     """
 
     nodes: tuple[str, ...]
@@ -48,7 +49,10 @@ class Group(msgspec.Struct, frozen=True, eq=False):
 
 
 class Precedence(IntEnum):
-    """The order in which requests get a policy's free budget. The NodeWright's priority and name break ties."""
+    """Which requests to start nodes are served first from a MaintenancePolicy's budget.
+
+    The NodeWright's priority and name break ties.
+    """
 
     REST_OF_DOMAIN = 0
     GOES_ON = 1
@@ -56,7 +60,7 @@ class Precedence(IntEnum):
 
 
 class Want(NamedTuple):
-    """A NodeWright's request to start nodes: it would take them from `groups`, in order, up to `most` nodes."""
+    """A NodeWright's request to start up to `most` nodes, which are taken from `groups` in order."""
 
     precedence: Precedence
     groups: tuple[Group, ...]
@@ -89,6 +93,6 @@ class Shortage(NamedTuple):
     code: Code
     message: str
     idle_since: float | None = None
-    """When any of the nodes that use up the budget was last in progress. None if any of them is in progress now."""
+    """The last time that work was in progress on a node that uses up the budget. None if work is in progress now."""
     is_permanent: bool = False
     """The shortage ends only when the MaintenancePolicy or the NodeWright is changed."""

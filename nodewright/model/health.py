@@ -10,7 +10,7 @@ from nodewright.model.reason import Code
 
 
 class Phase(StrEnum):
-    """A node's health phase, from its selection for a batch until it passes or fails."""
+    """The phases of a node's health verification, from the node's selection for a batch until it passes or fails."""
 
     CHANGING = "changing"
     VERIFYING = "verifying"
@@ -59,7 +59,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
 
     @property
     def code(self) -> Code:
-        """The reason that a node shows while its checks are evaluated."""
+        """The reason code to report for the node while its health checks are running."""
         if self.failure is not None and self.failure.unknown:
             return Code.HEALTH_UNKNOWN
         return Code.SOAKING if self.phase is Phase.SOAKING else Code.VERIFYING
@@ -73,7 +73,10 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
         return f"health check {failure.check} failed{' during the soak' if failure.in_soak else ''}: {failure.message}"
 
     def entering(self, phase: Phase, *, since: str = "", failure: Failure | None = None) -> "NodeHealth":
-        """Return the health state at the start of `phase`. The `baseline` is kept in every phase except `passed`."""
+        """Return the health state at the start of `phase`.
+
+        The `baseline` (the node's allocatable resources before the change) is carried over, unless `phase` is `passed`.
+        """
         if phase is Phase.PASSED:
             return NodeHealth(self.revision, phase, since=since)
         return NodeHealth(self.revision, phase, self.baseline, since, rebooted=self.rebooted, failure=failure)

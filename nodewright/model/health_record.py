@@ -14,14 +14,20 @@ FILE: Final = "record.json"
 
 
 class FailedNode(msgspec.Struct, frozen=True, gc=False):
-    """A node that has failed and not recovered. `number` is 1 for the revision's first failure, 2 for the next, etc."""
+    """A node that has failed and not recovered.
+
+    Failures are numbered from 1 within each revision, and `number` is the number of this node's failure.
+    """
 
     name: str
     number: int
 
 
 class Batches(msgspec.Struct, frozen=True, gc=False):
-    """Counts a compartment's batches that changed nodes. `last` is the rollout and batch number of the latest one."""
+    """Counts the batches of a compartment that changed at least one node.
+
+    `last` identifies the most recent of these batches, as (rollout number, batch number).
+    """
 
     count: int = 0
     last: tuple[int, int] = (0, 0)
@@ -36,7 +42,10 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     failures: int = 0
     """The number of failures so far, including those of nodes that have recovered or that `resume` cleared."""
     resumed: str = ""
-    """The last `resume` that was applied. A resume clears only the failures of nodes that no longer existed then."""
+    """Identifies the last `resume` command that was applied, so that it is applied only once.
+
+    Applying it removes from `failed` only the nodes that no longer exist.
+    """
     batches: dict[str, Batches] = {}
     """The batch counts, by compartment. They are recorded only if `approveAfter` is set."""
     halted: bool = False
@@ -45,7 +54,7 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 
 
 def stored_record(cr: CR, objects: Objects) -> HealthRecord | None:
-    """Return the NodeWright's stored record, whichever revision it describes.
+    """Return the NodeWright's stored `HealthRecord`, even if it belongs to an older revision.
 
     Return None if the ConfigMap is absent, unreadable or owned by another object.
     """
@@ -69,6 +78,9 @@ def dump(record: HealthRecord) -> str:
 
 
 def number_for(revision: str, annotation: str | None) -> int:
-    """The number in an annotation `<revision>/<number>`; 0 if it is malformed or names another revision."""
+    """Return the number from an annotation value of the form `<revision>/<number>`.
+
+    Return 0 if the value is malformed or its revision differs from `revision`.
+    """
     named, _, number = (annotation or "").partition("/")
     return int(number) if named == revision and number.isascii() and number.isdigit() and len(number) < 10 else 0

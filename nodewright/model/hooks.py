@@ -1,4 +1,4 @@
-"""The hook calls that a plan requests, and their responses, which arrive in a later snapshot (HOK-4)."""
+"""Hook calls and their responses. A reconcile requests a call, and a later reconcile sees the response (HOK-4)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

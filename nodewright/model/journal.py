@@ -12,7 +12,10 @@ from nodewright.api import keys
 from nodewright.model.objects import ConfigMap, Job, Node, Pod
 
 MOST_LABELS: Final = 20_000
-"""The journal is reset beyond this many node labels, because Jobs and pods can name any node."""
+"""The journal is reset when it holds more than this many values of the `…/node` label.
+
+The limit is needed because Jobs and pods can have any value in that label.
+"""
 T = TypeVar("T")
 
 
@@ -49,7 +52,7 @@ class Journal:
         return Changes(_after(self._nodes, position), _after(self._metadata, position), _after(self._labels, position))
 
     def node_changed(self, new: Node | None) -> None:
-        """Record an added or changed node. None means that a node was deleted."""
+        """Record an added or changed node. Pass None for a deleted node, which resets the journal."""
         if new is None:
             self._begin_anew()
         else:

@@ -22,7 +22,10 @@ class Maintenance:
     selector: LabelSelector
     """The policy's node selector, or a selector for all nodes if the policy's selector is invalid."""
     calendar: Calendar
-    """For an invalid policy, this has only the freezes that can be parsed."""
+    """The policy's maintenance windows and freezes.
+
+    If the policy is invalid, only its readable freezes are included.
+    """
     faults: tuple[Fault, ...] = ()
     created: str = ""
     """The policy's creation time. A node that joined a batch before then is treated as already admitted (BUD-2)."""
@@ -33,13 +36,19 @@ class Maintenance:
 
 
 def nodes_that_go_together(policies: Iterable[Maintenance], labels: Mapping[str, Mapping[str, str]]) -> frozenset[str]:
-    """Return the nodes that start with their whole domain (BUD-6). `labels` maps each node's name to its labels."""
+    """Return the nodes that must start at the same time as all other nodes in their domain (BUD-6).
+
+    `labels` maps each node's name to its labels.
+    """
     grouping = [each for each in policies if each.spec and each.spec.topology and each.spec.topology.together]
     return frozenset(node for node, own in labels.items() if any(each.selects(own) for each in grouping))
 
 
 def read_maintenance(name: str, raw_spec: object) -> Maintenance:
-    """Parse and validate a spec given as JSON, `msgspec.Raw` or a mapping; None is empty. Never raises."""
+    """Parse and validate a MaintenancePolicy's spec. Errors are returned in the result and never raised.
+
+    The spec may be JSON, `msgspec.Raw` or a mapping. None counts as an empty spec.
+    """
     spec, shape = parse_leniently(MaintenancePolicySpec, raw_spec or {}, path="spec")
     faults = tuple(all_faults(spec, shape))
     if not faults:

@@ -23,7 +23,7 @@ class EventType(StrEnum):
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
-    """An event on the node (`node` set) or on the NodeWright (OBS-6a)."""
+    """A Kubernetes Event. It is recorded on the node if `node` is set, and otherwise on the NodeWright (OBS-6a)."""
 
     type: EventType
     reason: str
@@ -65,9 +65,9 @@ class NodeCondition(msgspec.Struct, frozen=True, gc=False):
 
 
 class ConfigMapWrite(msgspec.Struct, frozen=True):
-    """Create a ConfigMap (`current` is None) or update it.
+    """Create a ConfigMap if `current` is None, and otherwise update the existing ConfigMap.
 
-    An update patches the body's data, labels and annotations.
+    An update sets the data, labels and annotations to those in `body`.
     """
 
     name: str
@@ -126,7 +126,8 @@ class JobNudge:
 class JobDelete:
     """Delete a Job in the foreground, with UID and resourceVersion as preconditions (JOB-8).
 
-    `unproven` counts consecutive failures that the package did not cause, and is passed to the next Job (JOB-6).
+    `unproven` is how many times in a row the stage has failed for reasons other than its package. The count is passed
+    on to the replacement Job (JOB-6).
     """
 
     job: Job
@@ -136,7 +137,10 @@ class JobDelete:
 
 @dataclass(frozen=True, slots=True)
 class PodDelete:
-    """Delete a failed stage pod that the operator does not need to keep (JOB-7). Deletes by UID, never with force."""
+    """Delete a failed stage pod that the operator does not need to keep (JOB-7).
+
+    The pod's UID is a precondition, and the deletion is never forced.
+    """
 
     pod: Pod
 
@@ -155,7 +159,7 @@ class JobVerdict:
 
 @dataclass(frozen=True, slots=True)
 class JobLogs:
-    """Annotate an interrupt Job that exceeded its deadline with its last log lines, best effort (JOB-13)."""
+    """Try to save the last log lines of a timed-out interrupt in an annotation of its Job (JOB-13)."""
 
     job: Job
     pod: Pod
@@ -256,7 +260,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def only_opens(self) -> bool:
-        """Whether the plan removes a taint without also writing node state (RTR-1)."""
+        """Whether the plan removes a taint, such as the runtime-required taint, and writes no node state (RTR-1)."""
         patch = self.patch
         if patch is None or not patch.remove_taints:
             return False
@@ -265,7 +269,8 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     def steps(self) -> Iterator[NodeStep]:
         """Yield the steps in the required order (LIF-12, JOB-3).
 
-        The order ensures that after a crash, the writes already stored cause the remaining ones to be planned again.
+        If the operator crashes between two steps, this order lets the next reconcile see which writes are still
+        missing.
         """
         yield from self.suspends
         if self.metadata is not None:

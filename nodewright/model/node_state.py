@@ -56,8 +56,8 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     def may_be_installed(self) -> bool:
         """Whether the host may have part of the package (CHG-9, RTR-6).
 
-        That is so if a stage has started, or if the entry was reset after an earlier run. A reset entry has a
-        `generation` above 0, unlike an entry that has never started.
+        This is true if a stage has started, or if the package ran before and its entry was then reset. A reset entry is
+        recognized by a `generation` above 0.
         """
         return self.begun or self.generation > 0
 
@@ -245,13 +245,16 @@ def to_fields(entry: Entry) -> dict[str, object]:
 
 
 def keep_progress(entry: Entry) -> msgspec.Raw:
-    """Encode the entry's progress, so that it can be restored if an uninstall is cancelled before it starts (CHG-9)."""
+    """Encode the entry's current progress before an uninstall replaces it.
+
+    If the uninstall is cancelled before it starts, `with_kept_progress` restores the saved progress (CHG-9).
+    """
     fields = to_fields(entry)
     return msgspec.Raw(msgspec.json.encode({name: fields[name] for name in _PROGRESS if name in fields}))
 
 
 def with_kept_progress(entry: Entry) -> Entry | None:
-    """Return the entry as it was before the uninstall was requested, or None if that was not saved."""
+    """Return the entry as it was before the uninstall was requested, or None if no progress was saved."""
     if entry.before_uninstall is None:
         return None
     try:

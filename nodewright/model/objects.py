@@ -1,8 +1,8 @@
 """Small, frozen views of the Kubernetes objects that NodeWright reads, decoded directly from API responses.
 
-They declare only the fields that decisions use. Other fields, such as managedFields and images, are never stored, and
-versions that differ only in those fields are equal. The structs have no cycles and use `gc=False`, because every
-garbage collection blocks the event loop.
+They declare only the fields that decisions use. Other fields, such as managedFields and images, are dropped. Two
+versions of an object compare equal if they differ only in dropped fields. The structs have no reference cycles, so they
+use `gc=False`. That shortens garbage collections, which block the event loop.
 """
 
 from functools import lru_cache
@@ -140,7 +140,10 @@ class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
                 msgspec.structs.force_setattr(condition, "last_heartbeat_time", None)
 
     def _needs_heartbeat(self, type_: str) -> bool:
-        """Whether a health check may need to compare the condition's heartbeat with the time of a reboot (HLT-3)."""
+        """Whether to keep the condition's heartbeat time.
+
+        A health check may use that time to tell whether the condition was reported after a reboot (HLT-3).
+        """
         if type_ in KUBELET_CONDITIONS or type_.startswith(keys.PREFIX):
             return False
         annotations = self.metadata.annotations.items()
@@ -257,7 +260,7 @@ class EmptyDir(msgspec.Struct, frozen=True, gc=False):
 
 
 class ClaimSource(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The PersistentVolumeClaim behind a volume. An ephemeral volume does not name it."""
+    """A volume's reference to a PersistentVolumeClaim. For an ephemeral volume, the claim's name is empty."""
 
     claim_name: str = ""
 

@@ -26,7 +26,11 @@ class Mode(StrEnum):
 
 
 class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
-    """A reconcile's result for one node: its writes, entries and status, why it waits, and its next deadline."""
+    """The result of a reconcile for one node.
+
+    It has the writes to make, the node's state entries and status, the reason why the node is waiting, and the time at
+    which to evaluate the node again.
+    """
 
     plan: NodePlan
     entries: NodeState
@@ -36,7 +40,7 @@ class NodeOutcome(msgspec.Struct, frozen=True, dict=True):
     watches_pods: bool = False
     """The operator must watch the node's pods, because the node is being drained or will be."""
     refused: tuple[Reason, ...] = ()
-    """The reasons why Jobs were not created for the node, independent of `reason` (JOB-15a)."""
+    """Why Jobs could not be created for the node. These are reported even if `reason` names another cause (JOB-15a)."""
     stands_still: bool = False
     """The node makes no progress because the API server rejects its writes (ROL-22a)."""
 

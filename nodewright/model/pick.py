@@ -1,8 +1,8 @@
 """A node's batch assignment (a `Pick`), stored in the node's `pick_<cr>` annotation (ROL-13).
 
 The JSON keys are `rollout`, `batch`, `compartment`, `order` and `time`. `completed: true` is added when the node is
-complete. `outcome` is "erroring" or "blocked" if the node stopped without completing. It tells a later reconcile that
-the node is waiting to continue (ROL-10a).
+complete. `outcome` is "erroring" or "blocked" if the node stopped without completing. Later reconciles use `outcome` to
+recognize a node that has stopped and is waiting to continue (ROL-10a).
 """
 
 from typing import Final, TypeGuard
@@ -13,7 +13,10 @@ DEFAULT_COMPARTMENT = "__default__"
 
 
 class Claim(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """Records that a node's MaintenancePolicies allowed it to be disrupted, so it counts against them (BUD-2)."""
+    """Records that a node's MaintenancePolicies have allowed it to be disrupted.
+
+    While this record exists, the node counts against the budgets of those policies (BUD-2).
+    """
 
     domains: dict[str, str]
     """The node's topology labels when it was admitted. They are saved because a driver change can remove a label."""
@@ -68,7 +71,7 @@ def parse(text: str | None) -> Pick | None:
 
 
 def is_possible(number: object) -> TypeGuard[int]:
-    """Whether a rollout, batch or order number, on a node or in the status, is in range (LIF-1, ROL-13)."""
+    """Whether the value is an integer in the valid range for rollout, batch and order numbers (LIF-1, ROL-13)."""
     return isinstance(number, int) and not isinstance(number, bool) and 0 <= number < _LIMIT
 
 

@@ -20,9 +20,10 @@ MAX_BYTES: Final = 900 * 1024
 class StatusDraft:
     """The status that a reconcile wants to publish. It is built only when it is about to be written.
 
-    The status is written within a second if `cr_status` has changed (ROL-21, CON-6) or `urgent` is set. `urgent` means
-    that nodes are waiting for the write: batch state must be stored before more nodes are selected (ROL-11, ROL-15).
-    `at_once` is set when a batch starts, and the status is then written immediately.
+    The status is written within a second if the NodeWright's overall status (`cr_status`) has changed (ROL-21, CON-6),
+    or if `urgent` is set. `urgent` means that nodes are waiting for the write, because batch state must be stored
+    before more nodes are selected (ROL-11, ROL-15). `at_once` is set when a batch starts, and the status is then
+    written immediately.
 
     `build()` is pure and costs O(nodes). `long_lists()` returns the lists of nodes that are too long for a condition's
     message and are logged instead (ROL-22).
@@ -87,6 +88,9 @@ class Plan:
     hook_calls: frozenset[HookCall] = frozenset()
     """The hook calls to make, or to keep repeating (HOK-4)."""
     is_partial: bool = False
-    """Too many nodes need evaluating for one reconcile. This plan decides nothing, and a new reconcile starts next."""
+    """True if there are too many nodes to evaluate in one reconcile.
+
+    The plan then decides nothing, and another reconcile follows to continue the evaluation.
+    """
     demand: Demand = ()
     """The nodes that this NodeWright wants to start. Other NodeWrights must leave budget for them (BUD-9)."""

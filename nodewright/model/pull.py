@@ -6,7 +6,10 @@ import msgspec
 
 
 class PullResult(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """The pull of `images` ended at `time` (RFC 3339). It succeeded if `failures` is 0."""
+    """The result of pulling `images` to a node.
+
+    The pull ended at `time` (RFC 3339), and it succeeded if `failures` is 0.
+    """
 
     images: tuple[str, ...]
     time: str

@@ -81,7 +81,10 @@ class Code(StrEnum):
 
 
 class Reason(msgspec.Struct, frozen=True, gc=False):
-    """Why something is waiting (`text`). `release` completes the sentence "Unblocks when: ..."."""
+    """Why a node, a package or a NodeWright is waiting.
+
+    `text` describes the cause. `release` says what ends the wait, and is shown after "Unblocks when:".
+    """
 
     code: Code
     text: str

@@ -63,7 +63,10 @@ class BudgetView:
     selector: LabelSelector
     healthy: Mapping[str, int]
     is_unreadable: bool = False
-    """The namespace's PodDisruptionBudgets cannot be listed. This view replaces them and allows no disruption."""
+    """True if this is a placeholder for a namespace whose PodDisruptionBudgets cannot be listed.
+
+    The placeholder allows no disruption.
+    """
 
     @staticmethod
     def unreadable(namespace: str) -> "BudgetView":
@@ -91,7 +94,7 @@ class RebootInputs(Protocol):
         """Return the PodDisruptionBudgets that cover any of these pods, or None if they are not known yet."""
 
     def rebooting(self) -> Collection[str]:
-        """The nodes whose reboot has begun and is not over, for any NodeWright."""
+        """Return the nodes that any NodeWright is currently rebooting."""
 
     def volumes(self, node: str, claims: Collection[str]) -> Mapping[str, str] | None:
         """Map each PersistentVolumeClaim to its volume's name in the Node's `status.volumesInUse`.
@@ -102,7 +105,7 @@ class RebootInputs(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ListedReboots:
-    """`RebootInputs` that were read once, for a plan that is made without watches."""
+    """Implements `RebootInputs` with data that was listed once, for callers that plan without running watches."""
 
     views: Collection[BudgetView] = ()
     nodes: Collection[str] = ()

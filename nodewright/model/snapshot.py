@@ -1,4 +1,4 @@
-"""The input of one reconcile: references into the stores, without copies or API calls.
+"""The input of one reconcile. It refers to the cached objects, without copying them or calling the API server.
 
 The operator builds a `Snapshot` for each reconcile, and the engine turns it into a `Plan`. A Node, a NodeWright, or a
 tuple of Jobs or pods stays the same Python object until it changes. The engine uses that object identity to cache its
@@ -26,10 +26,12 @@ from nodewright.model.write_key import WriteKey
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CR:
-    """One NodeWright. `spec` is None if it has type errors; `faults` are the errors that admission would report.
+    """One parsed NodeWright.
 
-    `published` is the stored status. Only batch state, rollout, order offset, boot IDs and conditions are read back
-    from it (LIF-1).
+    `spec` is None if the spec has type errors. `faults` are the validation errors that admission would report.
+
+    `published` is the stored status. The engine reads only these parts of it: the batch state, the rollout number, the
+    order offset, the boot IDs and the conditions (LIF-1).
     """
 
     meta: ObjectMeta
@@ -85,7 +87,10 @@ UNKNOWN_AGENT_IMAGE: Final = "unknown/agent:0.0.0"
 
 @dataclass(frozen=True, slots=True)
 class PlanSettings:
-    """The settings that decisions depend on (CON-26). Durations are seconds; a stage timeout of None is unlimited."""
+    """The operator settings that the engine uses (CON-26).
+
+    Durations are in seconds. A stage timeout of None means no timeout.
+    """
 
     agent_image: str
     namespace: str = "nodewright"
@@ -108,7 +113,9 @@ class PlanSettings:
 
 
 class Objects(Protocol):
-    """Looks up the Jobs, pods and ConfigMaps that a reconcile needs, by their labels and regardless of owner (CON-14).
+    """Looks up the Jobs, pods and ConfigMaps that a reconcile needs.
+
+    Objects are found by their labels, and their owner references are not checked (CON-14).
 
     `cr` is a NodeWright's name. A result that has not changed is returned as the same object.
     """
@@ -156,9 +163,9 @@ class Snapshot:
     - `busy`: the nodes with writes still in progress, each with the batch assignment that it will have afterwards.
       These nodes still count in their batch, but this reconcile plans nothing for them.
     - `refused`: the last error of each recently rejected write.
-    - `unproven`: by Job name, the consecutive failures that the package did not cause (JOB-6).
-    - `given`: for each rollout, the lowest order number not yet assigned. This prevents reusing the number of a node
-      that was deleted before the status was stored (ROL-14).
+    - `unproven`: by Job name, how many times in a row the stage failed for reasons other than its package (JOB-6).
+    - `given`: for each rollout, the next free position in the rollout order. This prevents reusing the position of a
+      node that was deleted before the status was stored (ROL-14).
     - `gate`: what this reconcile may not do during the migration from the old operator.
     - `traceparent`: the reconcile's span, for stage pods to continue (OBS-4); None outside a sampled trace.
     - `journal`: all changes of nodes, Jobs, stage pods and metadata ConfigMaps up to this snapshot.

@@ -51,7 +51,7 @@ def configmap_key(name: str) -> WriteKey:
 def eviction_key(pod: WorkloadPod, *, delete: bool) -> WriteKey:
     """Return the key for evicting or deleting a pod.
 
-    The keys differ, as only one of the two may be rejected (INT-6).
+    Eviction and deletion have different keys, because the API server may reject one and allow the other (INT-6).
     """
     verb = Verb.DELETE if delete else Verb.EVICT
     return WriteKey("Pod", f"{pod.metadata.namespace}/{pod.metadata.name}", verb)

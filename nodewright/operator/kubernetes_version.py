@@ -22,7 +22,8 @@ class _Version(msgspec.Struct, rename="camel"):
 async def warn_if_unsupported(client: Client) -> None:
     """Log one warning if the API server's version is too old.
 
-    This retries while the server is unreachable. An error response or an unreadable version raises nothing.
+    This retries while the server is unreachable. It does not raise if the server returns an error or an unreadable
+    version.
     """
     version = await _server_version(client)
     found = re.match(r"v?(\d+)\.(\d+)", version)

@@ -197,7 +197,7 @@ class Settings:
 
 
 def _lone_files(environment: Mapping[str, str]) -> list[str]:
-    """Return an error for each certificate that is set without its key, or key without its certificate."""
+    """Return an error for each certificate file that is set without its key file, or the other way round."""
     faults = []
     for server in ("METRICS", "WEBHOOK"):
         names = (f"{server}_CERT_FILE", f"{server}_KEY_FILE")
@@ -229,7 +229,10 @@ def _shared_ports(settings: Settings, *, unknown: Container[str]) -> list[str]:
 
 
 class _InvalidError(ValueError):
-    """A value's problem and its fix. The message is shown after `NAME='value'`."""
+    """A setting has an invalid value.
+
+    The message says what is wrong and how to fix it, and is printed after `NAME='value'`.
+    """
 
 
 E = TypeVar("E", bound=StrEnum)
@@ -296,7 +299,10 @@ def _absolute_path(text: str) -> str:
 
 
 def _image_with_tag(text: str) -> str:
-    """Require a tag, because packages receive it as the agent's version (CON-16)."""
+    """Validate the agent's image reference.
+
+    It must have a tag, which packages receive as the agent version (CON-16).
+    """
     name = text.partition("@")[0]
     repository, colon, tag = name.rpartition(":")
     if any(character.isspace() for character in text):

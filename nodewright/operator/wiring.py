@@ -1,7 +1,8 @@
-"""Connects the operator's parts and runs them. No other module imports all of them.
+"""Connects the operator's parts and runs them. This is the only module that imports all the parts.
 
 Probes, metrics and the event recorder start first, then the caches. The controller and its writers run only while this
-process holds the leader lease. A standby runs everything else, so it takes over with warm caches.
+process holds the leader lease. Every other component also runs on a standby replica, so the standby's caches are
+already filled when it becomes the leader.
 """
 
 import gc
@@ -143,7 +144,7 @@ class Outside:
     large_rollout: int = 0
     """Ignored; accepted for callers of earlier releases."""
     events: EventSink | None = None
-    """If set, receives the events of rollouts in place of the API server."""
+    """If set, rollout events are sent to this sink instead of to the API server."""
     calls_hooks: bool = True
     """Whether hooks are called. False in `simulate`, which assumes that every hook allows the rollout (HOK-8)."""
 
@@ -230,7 +231,10 @@ def _add_leading(
     recorder: EventRecorder,
     outside: Outside,
 ) -> None:
-    """Add the leader's components, which plan and write, and the task that warms the engine's cache on a standby."""
+    """Add the components that plan and write, which run only on the leader.
+
+    Also add the task that fills the engine's cache while this replica is a standby.
+    """
     clock, tracer = outside.clock, outside.tracing.tracer(SERVICE_NAME)
     domain = DomainMetrics(
         outside.metrics.registry, publish_legacy=settings.publish_legacy_metrics, clock=outside.clock
@@ -431,7 +435,7 @@ class Leading:
 
 
 class _Settled:
-    """Runs gc.freeze() after the caches have synced: their objects live as long as the process."""
+    """Calls `gc.freeze()` after the caches have synced, so that the garbage collector skips the long-lived objects."""
 
     async def run(self) -> None:
         """Exclude the cached objects from future garbage collections."""

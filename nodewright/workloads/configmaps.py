@@ -26,7 +26,10 @@ _encode = msgspec.json.Encoder(order="sorted").encode
 
 
 def package_configmap(cr: CR, name: str, package: Package, settings: PlanSettings) -> dict[str, Any]:
-    """The ConfigMap of package `name`: the spec's `configMap` verbatim, to be mounted key by key (CON-17)."""
+    """Return the ConfigMap for the package called `name`.
+
+    Its data is the package's `configMap` field, unchanged. Stage pods mount each key as a separate file (CON-17).
+    """
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -72,12 +75,12 @@ def node_metadata(cr: CR, node: Node, settings: PlanSettings) -> dict[str, Any]:
 
 
 def differs(current: ConfigMap, body: Mapping[str, Any]) -> bool:
-    """Whether the ConfigMap's `data` differs from the body's. Labels and annotations are ignored."""
+    """Whether the existing ConfigMap's `data` differs from the desired `data`. Labels and annotations are ignored."""
     return bool(current.data != body["data"])
 
 
 def _without_bookkeeping(items: Mapping[str, str]) -> str:
-    """Encode labels or annotations as JSON, without those that belong to a single NodeWright.
+    """Encode labels or annotations as JSON, leaving out the ones that track a NodeWright's progress.
 
     Keys that apply to the whole node (`autoTaint_…`, `runtimeRequiredCordon`) are kept.
     """

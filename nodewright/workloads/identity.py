@@ -19,7 +19,8 @@ MOST_RESULTS: Final = 32
 def cached_per_object(function: Callable[[T, *Arguments], R]) -> Callable[[T, *Arguments], R]:
     """Cache results for the lifetime of the first argument.
 
-    The other arguments must be hashable. They and the result must not hold a reference to the first argument.
+    The other arguments must be hashable. Neither those arguments nor the result may refer to the first argument, or it
+    would never be freed.
     """
     by_object: dict[int, dict[tuple[*Arguments], R]] = {}
 

@@ -1,7 +1,8 @@
-"""Hashes a Job's inputs at creation, to check later whether the Job still matches the spec (JOB-10).
+"""Hashes the values that a Job is built from, so that the operator can tell when a Job is out of date (JOB-10).
 
 The live pod template is not compared, because the API server and admission add defaults, rewrite images and inject
-sidecars. Quantities are hashed by value and objects by content, so a different notation is not a change.
+sidecars. Values are normalized before hashing, so writing a quantity in a different notation does not count as a
+change.
 """
 
 import hashlib
@@ -37,7 +38,10 @@ _decoder = msgspec.json.Decoder(Inputs)
 
 
 def inputs_of(package: Package, settings: PlanSettings, tolerations: Sequence[Toleration]) -> Inputs:
-    """Return the hashes for a new Job. `tolerations` are the spec's. An invalid quantity is hashed as text."""
+    """Return the hashes for a new Job.
+
+    `tolerations` come from the NodeWright's spec. A resource quantity that cannot be parsed is hashed as text.
+    """
     return _inputs(package, Same(tolerations), settings)
 
 
@@ -59,7 +63,9 @@ def parse(text: str | None) -> Inputs | None:
 def matches(
     job: Job, package: Package, settings: PlanSettings, tolerations: Sequence[Toleration], *, begun: bool
 ) -> bool:
-    """Whether a new Job would have the same inputs (JOB-10). A Job with unreadable hashes does not match.
+    """Whether `job` was built from the same values as a new Job would be (JOB-10).
+
+    A Job with unreadable hashes does not match.
 
     The `agent` hash is compared only if the Job is unfinished and has not `begun`. An operator upgrade therefore
     neither kills a running stage nor reruns a failed stage.

@@ -75,9 +75,11 @@ def interrupt_job(
     """Return the Job of `stage` (`interrupt` or `uninstall-interrupt`) on the node.
 
     Several packages can share one interrupt. `package` and `entry` belong to the package whose interrupt was chosen
-    (INT-10). `latest` is the most recently started of the packages' entries (default: `entry`). It determines the
-    resource ID, which lets the agent distinguish this interrupt from an earlier, aborted one (CON-20, AGT-5). `reruns`
-    are the rerun IDs of all those entries (SAF-8).
+    (INT-10).
+
+    `latest` is the node state entry of the package that started last (default: `entry`). It determines the resource ID,
+    which lets the agent distinguish this interrupt from one that was aborted before (CON-20, AGT-5). `reruns` are the
+    rerun IDs of all packages that share the interrupt (SAF-8).
     """
     labels = job_labels(cr, package_label(package_name, entry.version), stage, node)
     inputs = dump(inputs_of(package, settings, tolerations_of(cr)))
@@ -140,9 +142,10 @@ def interrupt_job(
 def _containers(interrupt: Interrupt) -> dict[str, Interrupt]:
     """Return the interrupt that each init container runs, by container name.
 
-    Other agent implementations ignore the `services` of a `restartAllServices` interrupt, and an image's name does not
-    show which agent it contains. So a second container always requests a restart of those services. This project's
-    agent sees that they were already restarted (SAF-9).
+    A `restartAllServices` interrupt that also lists `services` gets a second container, which restarts those services.
+    This is needed because other agent implementations ignore that list, and the operator cannot tell which agent an
+    image contains. This project's agent notices that the services were already restarted and does not restart them
+    twice (SAF-9).
     """
     if interrupt.type is not InterruptType.RESTART_ALL_SERVICES or not interrupt.services:
         return {CONTAINER: interrupt}

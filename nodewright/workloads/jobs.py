@@ -73,8 +73,9 @@ def stage_job(
 ) -> dict[str, Any]:
     """Return the Job that runs the entry's stage on the node. Interrupt stages use `interrupt_job`.
 
-    The Job uses the entry's version, because an uninstall still runs that version after the spec has changed. The copy
-    directory and the resource ID use the entry's generation (CON-20). The labels use the NodeWright's generation.
+    The Job runs the version in the node state entry, which can differ from the spec's: an uninstall must run the
+    version that is installed. The copy directory and the resource ID use the entry's generation (CON-20). The labels
+    use the NodeWright's generation.
 
     `order` is the node's position in the rollout. `unproven` counts consecutive failures that the package did not cause
     (JOB-6). `traceparent` is the trace to join, or None. `mounted` are the ConfigMap keys to mount if the entry's
@@ -145,7 +146,7 @@ def job_body(
 
 
 def job_labels(cr: CR, package: str, stage: Stage, node: Node) -> dict[str, str]:
-    """The labels of a Job and its pods (CON-14); `package` is the `package_label`."""
+    """Return the labels of a Job and its pods (CON-14). `package` is a label value, as returned by `package_label`."""
     return {
         keys.LABEL_NAME: keys.label_value(cr.name),
         keys.LABEL_PACKAGE: package,
@@ -156,7 +157,7 @@ def job_labels(cr: CR, package: str, stage: Stage, node: Node) -> dict[str, str]
 
 
 def start_annotations(cr: CR, inputs: str, node: Node, unproven: int, traceparent: str | None) -> dict[str, str]:
-    """Return the annotations that only the Job has, not its pods (CON-15). `inputs` is the encoded `Inputs`."""
+    """Return the annotations that are set on the Job but not on its pods (CON-15). `inputs` is the encoded `Inputs`."""
     annotations = {
         keys.ANNOTATION_RESOURCE_ID: f"{cr.meta.uid}-{cr.meta.generation}",
         keys.INPUTS: inputs,
@@ -311,7 +312,8 @@ def agent_env(
 ) -> tuple[Mapping[str, Any], ...]:
     """Return the agent's environment variables that are the same for all nodes. The package's `env` is first (CON-21).
 
-    `reruns` are the rerun IDs of the entries that the Job serves. They change the resource ID (SAF-8).
+    `reruns` are the IDs of the reruns that users requested for the Job's packages. They change the resource ID, so that
+    the agent treats the Job as new work (SAF-8).
     """
     ids = "/".join(sorted(filter(None, reruns)))
     rerun = f"-r{hashlib.sha256(ids.encode()).hexdigest()[:8]}" if ids else ""

@@ -1,8 +1,8 @@
 """Builds the tolerations of every pod that the operator creates (CON-24).
 
-Default tolerations for the taints of a node in maintenance come first, followed by the user's tolerations. Kubernetes
-uses the first toleration that matches a taint. So if the user tolerates the same taint as a default does, the default
-is omitted and the user's `tolerationSeconds` applies.
+The default tolerations come first, and cover the taints that a node can have during maintenance. The user's tolerations
+follow. Kubernetes uses the first toleration that matches a taint. So if the user tolerates the same taint as a default
+does, the default is omitted and the user's `tolerationSeconds` applies.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Gives admission the cluster's state from this replica's caches. An uncached policy is read live (ADM-24)."""
+"""Lets the admission webhooks read cluster objects from this replica's caches.
+
+A DeploymentPolicy that is not in the cache is read from the API server (ADM-24).
+"""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
@@ -25,7 +28,7 @@ _LAG_SECONDS = 0.5
 
 
 class ClusterReader:
-    """Read-only access to the caches. It works on a standby as well as on the leader."""
+    """Read-only access to the caches. It works in every replica, whether or not the replica is the leader."""
 
     def __init__(
         self, stores: Stores, catalog: Catalog, reader: Reader, *, synced: Callable[[], Awaitable[None]], clock: Clock
@@ -54,7 +57,7 @@ class ClusterReader:
         return {node.name: node for node in self._stores.nodes.values()}
 
     async def has_policy(self, name: str) -> bool:
-        """Whether the DeploymentPolicy exists, according to the cache or else a live read.
+        """Whether the DeploymentPolicy exists. If it is not in the cache, ask the API server.
 
         Raises:
             ApiError, TransportError: the live read failed.

@@ -39,7 +39,7 @@ def register(webhooks: Webhooks, cluster: ClusterReader, *, settings: WarningSet
 def for_kind(
     kind: str, handler: Handler, *, group: str = keys.GROUP, versions: Collection[str] = (keys.VERSION,)
 ) -> Handler:
-    """Wrap `handler` so that reviews of any other kind are rejected with a clear message."""
+    """Wrap `handler` so that an admission request for any kind other than `kind` is rejected with a clear message."""
 
     async def judge(request: AdmissionRequest) -> Admitted:
         asked = request.kind

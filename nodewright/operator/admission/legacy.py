@@ -1,4 +1,6 @@
-"""Admission of legacy objects: they are read-only, and a policy that a Skyhook uses cannot be deleted (MIG-2).
+"""Admission webhooks for the old operator's kinds (MIG-2).
+
+They reject changes to these objects, and the deletion of a DeploymentPolicy that a Skyhook uses.
 
 The rules are in `nodewright.migration.guard`.
 """
@@ -18,7 +20,10 @@ VALIDATE_LEGACY_POLICY: Final = "/validate-legacy-deploymentpolicy"
 
 
 def register(webhooks: Webhooks, kinds: LegacyKinds, *, settled: Callable[[], Awaitable[None]]) -> None:
-    """Add the handlers of both legacy kinds. `settled` waits until the caches show very recent writes."""
+    """Add the handlers of both legacy kinds.
+
+    `settled` is a function that waits for the caches to catch up with the API server.
+    """
     judge = LegacyValidator(kinds, settled).judge
     paths = {legacy.SKYHOOK_KIND: VALIDATE_SKYHOOK, legacy.POLICY_KIND: VALIDATE_LEGACY_POLICY}
     for kind, path in paths.items():

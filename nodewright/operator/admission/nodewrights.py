@@ -1,4 +1,7 @@
-"""Validates NodeWrights: the rules of `nodewright.api`, and those that need policies and nodes (ADM-1 to ADM-20)."""
+"""Validates NodeWrights at admission (ADM-1 to ADM-20).
+
+It applies the rules of `nodewright.api`, and the rules that depend on the cluster's DeploymentPolicies and nodes.
+"""
 
 import asyncio
 from typing import Final
@@ -82,7 +85,10 @@ def same_spec(request: AdmissionRequest) -> bool:
 
 
 def _concerns_nodes(new: NodeWrightSpec, old: NodeWrightSpec | None) -> bool:
-    """Whether node state matters: an uninstall is or was requested, or a package is removed or changes version."""
+    """Whether validating this change requires reading what is installed on the nodes.
+
+    That is the case if the old or new spec requests an uninstall, or if a package is removed or changes version.
+    """
     before = {} if old is None else old.packages
     if any(package.uninstall.apply for package in (*new.packages.values(), *before.values())):
         return True

@@ -37,5 +37,5 @@ class PolicyValidator:
             return allow()
         return deny(
             f'DeploymentPolicy "{request.name}" is used by NodeWright {shortened(users, _MOST_NAMED)}; '
-            "first change spec.deploymentPolicy there, or delete each NodeWright"
+            "first delete each listed NodeWright or change its spec.deploymentPolicy"
         )

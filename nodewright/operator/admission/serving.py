@@ -24,7 +24,11 @@ from nodewright.operator.settings import Settings
 SERVICE: Final = "nodewright-operator-webhook"
 """The Service that the webhook configurations point to."""
 _BOUNDS: Final = Bounds(connections=300)
-"""An API server opens one connection per review. This fits 200 at a time, plus some from a second server (OBS-3a)."""
+"""The webhook server's connection limit (OBS-3a).
+
+An API server opens one connection per admission request. The limit allows 200 concurrent requests from one API server,
+plus some from a second API server.
+"""
 
 
 def add_webhooks(

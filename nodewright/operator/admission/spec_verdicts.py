@@ -10,7 +10,10 @@ from nodewright.api.warnings import WarningSettings, warn_nodewright
 
 
 class Verdict:
-    """Validates one NodeWright spec, given as JSON, on demand. An absent or null spec counts as empty."""
+    """The validation errors and warnings of one NodeWright spec, computed on first use.
+
+    The spec is given as JSON. An absent or null spec counts as empty.
+    """
 
     def __init__(self, found: bytes | None, settings: WarningSettings) -> None:
         if found is None or bytes(found) == b"null":

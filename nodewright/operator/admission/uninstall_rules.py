@@ -1,7 +1,9 @@
-"""Checks changes to `spec.packages` against what is installed on the nodes: errors (ADM-18) and warnings (ADM-20).
+"""Checks changes to `spec.packages` against what is installed on the nodes.
 
-The functions are pure. A node with unreadable state counts as having every package, so that no package is left on it by
-mistake.
+A check produces an error (ADM-18) or a warning (ADM-20).
+
+The functions are pure. If a node's state is unreadable, every package is assumed to be installed on that node, so that
+no uninstall is skipped by mistake.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -17,10 +19,10 @@ from nodewright.model.objects import Node
 
 @dataclass(frozen=True, slots=True)
 class Holders:
-    """For each package of one NodeWright, the nodes that have an entry for the package in their node state."""
+    """Records which nodes have each package of one NodeWright, according to their node state."""
 
     entries: Mapping[str, Mapping[str, tuple[Entry, ...]]]
-    """By package, then by node."""
+    """The node state entries, by package name and then by node name."""
     unreadable: tuple[str, ...]
     """Nodes whose node state cannot be read."""
 
@@ -40,7 +42,7 @@ class Holders:
 def holders(cr: str, nodes: Collection[Node]) -> Holders:
     """Find the nodes that have each package of the NodeWright.
 
-    Entries in the state `unknown` are only markers. They are skipped, since no uninstall removes them (LIF-10).
+    Node state entries in the state `unknown` are skipped, because no uninstall ever removes such an entry (LIF-10).
     """
     key = node_state_key(cr)
     entries: dict[str, dict[str, tuple[Entry, ...]]] = {}
@@ -83,7 +85,7 @@ def update_faults(
             if having:
                 message = (
                     f"cannot be removed: it is still installed on {_named(having)}; set uninstall.apply: true, and "
-                    "remove it when the uninstall is complete"
+                    "remove the package when the uninstall is complete"
                 )
                 yield Fault(path, None, message)
         elif after.version != before.version:
@@ -104,7 +106,7 @@ def _version_faults(
         )
         yield Fault(path, after.version, message)
     elif before.uninstall.enabled and _is_lower(after.version, before.version) and not _is_gone(before, having):
-        why = f"it is still installed on {_named(having)}" if having else "it was never uninstalled"
+        why = f"the package is still installed on {_named(having)}" if having else "the package was never uninstalled"
         message = (
             f"is lower than {before.version}, and {why}; set uninstall.apply: true, and lower the version when the "
             "uninstall is complete"
@@ -131,10 +133,12 @@ def uninstall_warnings(old: NodeWrightSpec | None, new: NodeWrightSpec, held: Ho
             leaving = held.uninstalling(name)
             where = f" on {_named(leaving)}" if leaving else ""
             yield Fault(
-                path, False, f"cancels the uninstall{where}: the package is reinstalled where the uninstall has begun"
+                path,
+                False,
+                f"cancels the uninstall{where}: the package is reinstalled on nodes that began to uninstall it",
             )
 
 
 def _named(nodes: list[str]) -> str:
-    """Name the first node and count the rest."""
+    """Format a list of nodes for a message, such as `node-a (and 2 more)`."""
     return nodes[0] if len(nodes) == 1 else f"{nodes[0]} (and {len(nodes) - 1} more)"

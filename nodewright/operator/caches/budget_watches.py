@@ -1,7 +1,8 @@
 """Watches the PodDisruptionBudgets that a reboot has to honor, and the pods that they cover (SAF-12).
 
-A watch starts when a node's drain first needs it, and ends when no draining node needs it. One watch lists the budgets
-of each namespace. Another lists the pods of each budget that covers a pod on a draining node.
+A watch starts when a node's drain first needs it, and ends when no draining node needs it. There is one watch for the
+PodDisruptionBudgets of each namespace. If a PodDisruptionBudget covers a pod on a draining node, another watch follows
+all the pods that this PodDisruptionBudget covers.
 """
 
 import math
@@ -23,7 +24,10 @@ from nodewright.model.reboot_inputs import BudgetSelector, BudgetView, Disruptio
 from nodewright.operator.caches import api_resources
 
 LIST_SECONDS: Final = 20.0
-"""Budgets that are still unknown after this long are reported as unreadable, so that the wait has a visible cause."""
+"""How long to wait for the list of PodDisruptionBudgets.
+
+After this time they are reported as unreadable, so that users can see why the node is waiting.
+"""
 
 
 def covering(
@@ -46,7 +50,10 @@ def _selector(encoded: bytes) -> LabelSelector:
 
 
 class BudgetWatches:
-    """Watches PodDisruptionBudgets on demand. `changed(nodes)` is called when those nodes' budgets may have changed."""
+    """Watches PodDisruptionBudgets on demand.
+
+    The callback `changed(nodes)` is called when a PodDisruptionBudget that covers pods on `nodes` may have changed.
+    """
 
     def __init__(self, client: Client, *, clock: Clock, changed: Callable[[Iterable[str]], None]) -> None:
         self._client = client
@@ -54,7 +61,7 @@ class BudgetWatches:
         self._changed = changed
         self._namespaces_of: dict[str, frozenset[str]] = {}
         self._selections_of: dict[str, frozenset[str]] = {}
-        """Maps each node to the `namespace/label selector` of each of its budgets."""
+        """For each node, the PodDisruptionBudgets that cover its pods, each written as `<namespace>/<selector>`."""
         self._started: dict[str, float] = {}
         self._healthy: dict[str, Mapping[str, int]] = {}
         self._budgets = InformerSet(self._watch_budgets, synced=self._budgets_changed)
@@ -73,7 +80,7 @@ class BudgetWatches:
             kept.clear()
 
     def keep(self, nodes: Collection[str]) -> None:
-        """End the watches that none of these nodes needs."""
+        """Keep the watches that the given nodes need, and stop all other watches."""
         for demand, watches in ((self._namespaces_of, self._budgets), (self._selections_of, self._pods)):
             if gone := [node for node in demand if node not in nodes]:
                 for node in gone:

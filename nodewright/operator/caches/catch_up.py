@@ -1,11 +1,11 @@
 """Reads NodeWrights and their policies from the API server before a new leader plans anything (LIF-2).
 
-Write preconditions prove that a node or Job is as the plan saw it, but nothing proves that for a spec. A new leader
-whose watch lags would therefore act on an outdated spec or budget. These objects are few, so one list of each kind is
-enough.
+A write to a Node or Job has preconditions, so it fails if the cached object was out of date. No such check protects
+against an out-of-date NodeWright or policy, so a new leader with a lagging watch would act on an old spec. There are
+few of these objects, so one list request for each kind is enough.
 
-If a MaintenancePolicy exists, the Nodes are read too. Nodes record which part of its budget is in use, so a stale Node
-cache would let the same part be used twice (BUD-8).
+If a MaintenancePolicy exists, the Nodes are read too. The usage of a MaintenancePolicy's budget is recorded on the
+Nodes, so with a stale Node cache the operator could exceed the budget (BUD-8).
 """
 
 import logging
@@ -59,7 +59,7 @@ _head = msgspec.json.Decoder(_Head)
 
 
 async def catch_up(client: Lister, stores: Stores) -> None:
-    """Bring the stores up to date with live lists. Retries until the API server responds."""
+    """Update the caches by listing the objects from the API server. Retries until the API server responds."""
     await _catch_up(client, api_resources.DEPLOYMENT_POLICY, stores.policies)
     await _catch_up(client, api_resources.NODEWRIGHT, stores.nodewrights)
     await _catch_up(client, api_resources.MAINTENANCE_POLICY, stores.maintenance)
@@ -87,7 +87,7 @@ async def _catch_up(client: Lister, resource: Resource, store: Store[Any]) -> No
 
 
 async def _listed(client: Lister, resource: Resource) -> AsyncIterator[msgspec.Raw]:
-    """Yield all objects of the resource. Nodes are listed in pages. A missing MaintenancePolicy CRD is no error."""
+    """Yield all objects of the resource. Nodes are listed in pages. A missing MaintenancePolicy CRD is ignored."""
     token = None
     while True:
         try:
@@ -107,7 +107,7 @@ async def _listed(client: Lister, resource: Resource) -> AsyncIterator[msgspec.R
 
 
 def items_of(body: bytes) -> list[msgspec.Raw]:
-    """Return the items of a list response, even if one is nested too deeply to decode (LIF-4b)."""
+    """Return the items of a list response, even if an item is nested too deeply to decode (LIF-4b)."""
     try:
         return _list.decode(body).items or []
     except RecursionError:

@@ -22,7 +22,7 @@ _BY_NODE: Final = "node"
 class CheckedPodWatches:
     """Watches the pods that `pod` health checks select.
 
-    A pod's change enqueues only the NodeWrights that are checking its node.
+    When a pod changes, only the NodeWrights that are checking the health of the pod's node are enqueued.
     """
 
     def __init__(self, client: Client, *, clock: Clock, changed: Callable[[str], None]) -> None:

@@ -1,7 +1,9 @@
-"""Keeps ConfigMap data as digests, to detect changes in thousands of node metadata ConfigMaps cheaply (CON-16).
+"""Caches a digest of each ConfigMap value instead of the value itself.
 
-The `data` of a `DigestedConfigMap` keeps its keys. It compares equal to a plain map exactly when the original values
-are the same, so `workloads.configmaps.differs` needs no special case for it.
+This lets the operator detect changes in thousands of node metadata ConfigMaps with little memory (CON-16).
+
+The `data` of a `DigestedConfigMap` has the original keys, and compares equal to a plain map with the original values.
+So `workloads.configmaps.differs` needs no special case for digests.
 """
 
 import hashlib

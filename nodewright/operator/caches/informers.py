@@ -48,7 +48,7 @@ class Stores:
     maintenance: Store[MaintenancePolicyObject] = field(default_factory=lambda: Store(MaintenancePolicyObject))
 
     def key(self, name: str) -> str:
-        """The key of a namespaced object of that name."""
+        """Return the cache key of the object called `name` in the operator's namespace."""
         return f"{self.namespace}/{name}"
 
 
@@ -124,13 +124,16 @@ def add_indexes(stores: Stores) -> None:
 
 
 def by_cr(item: Job | Pod | ConfigMap) -> Iterable[str]:
-    """Index an object by the NodeWright in its label."""
+    """Return the index key of an object: the name of the NodeWright in the object's label."""
     cr = item.metadata.labels.get(keys.LABEL_NAME)
     return (cr,) if cr else ()
 
 
 def by_cr_and_node(item: Job | Pod) -> Iterable[str]:
-    """Index an object by NodeWright and node. Image pulls go under `PULLS`, because they do not change a node."""
+    """Index an object by NodeWright and node.
+
+    Image pull Jobs and their pods are indexed under `PULLS` instead of their node, because they do not change the host.
+    """
     labels = item.metadata.labels
     cr, node = labels.get(keys.LABEL_NAME), PULLS if keys.is_pull(labels) else labels.get(keys.LABEL_NODE)
     return (f"{cr}/{node}",) if cr and node else ()
@@ -143,7 +146,7 @@ def by_node(item: Job | Pod) -> Iterable[str]:
 
 
 def by_reboot(job: Job) -> Iterable[str]:
-    """Index a reboot Job under `REBOOT` until its outcome is recorded."""
+    """Index a reboot Job under the key `REBOOT`, until the Job's result is recorded in the node state."""
     return (REBOOT,) if keys.BOOT_ID in job.metadata.annotations and not job.marked else ()
 
 

@@ -1,6 +1,6 @@
 """Finds the pods that are protected by an annotation, by listing the pods of individual nodes (WRK-7).
 
-A selector cannot match annotations, and a watch for each node that waits for such pods would not scale.
+A watch cannot filter pods by annotation, and one unfiltered watch for each waiting node would not scale.
 """
 
 import logging
@@ -36,8 +36,8 @@ class _Wanted:
 class PodLists:
     """Lists the pods of each requested node, immediately and then every five minutes.
 
-    `changed(cr)` is called when a result changes. Each NodeWright gets its own lists, so that a NodeWright that asks
-    again after cordoning a node never gets a list from before the cordon.
+    The callback `changed(cr)` is called when a result changes. Results are not shared between NodeWrights. So when a
+    NodeWright requests a node's pods after cordoning the node, it never gets a result from before the cordon.
     """
 
     def __init__(self, client: Client, *, changed: Callable[[str], None]) -> None:
@@ -58,7 +58,7 @@ class PodLists:
         self._group = None
 
     def want(self, cr: str, nodes: frozenset[str]) -> None:
-        """Set the nodes whose pods are listed for the NodeWright, and stop listing its other nodes."""
+        """List the pods of these nodes for the NodeWright, and stop listing any nodes that it requested before."""
         if self._group is None:
             return
         wanted = self._wanted.setdefault(cr, _Wanted())

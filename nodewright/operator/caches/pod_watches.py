@@ -1,9 +1,9 @@
 """Watches workload pods: those on draining nodes, and those that match `podNonInterruptLabels` (INT-4, INT-5).
 
 The operator never watches all pods. It runs one watch for each draining node and one for each distinct label selector,
-for as long as a plan needs them. If too many nodes are draining, the nodes whose drains cannot finish are watched in
-rotation. While a node is not watched, its last known pods are used. The watches run on the leader, and a change
-enqueues the affected NodeWrights.
+for as long as a plan needs them. If there are more draining nodes than the limit on watches allows, the nodes whose
+drains are blocked take turns being watched. While a node is not watched, its last known pods are used. The watches run
+on the leader, and a change enqueues the affected NodeWrights.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
@@ -36,8 +36,9 @@ Enqueue = Callable[[str, bool], None]
 class PodWatches:
     """Watches the pods that drains depend on.
 
-    `has_asked(uid)` returns whether the operator requested a pod's eviction. While a node's pods are watched, `budgets`
-    and `volumes` look up the PodDisruptionBudgets and volumes that its reboot depends on.
+    `has_asked(uid)` returns whether the operator requested a pod's eviction. `budgets` and `volumes` look up the
+    PodDisruptionBudgets and volumes that a node's reboot depends on. They keep a node's data only while the node's pods
+    are watched.
     """
 
     def __init__(
@@ -175,17 +176,19 @@ class PodWatches:
         return _matters(change) and not all(concerns_no_drain(pod, self._namespace) for pod in seen)
 
     def _is_expected(self, change: Change[WorkloadPod]) -> bool:
-        """Whether the only change is that a pod that the operator evicted began to terminate.
+        """Whether the operator evicted this pod, and the only change is that the pod began to terminate.
 
-        That is not urgent, because the drain continues only when the pod is gone. A deletion by another client is
-        urgent: that pod may have kept the drain from starting (INT-5).
+        Such a change needs no immediate reconcile, because the drain continues only when the pod is gone. If another
+        client deleted the pod, a reconcile is urgent, because the pod may have been blocking the start of the drain
+        (INT-5).
         """
         return change.new is not None and _only_going(change) and self._has_asked(change.new.metadata.uid)
 
     def _rests(self, node: str) -> bool:
         """Whether the node's watch may be paused, because the node still has a pod that blocks its drain.
 
-        The last known pods then show an unfinished drain, so stale data cannot start an interrupt.
+        While the watch is paused, the cached pods keep showing that the drain is unfinished. Stale data therefore
+        cannot cause an interrupt to start too early.
         """
         pods = self.of_node(node) or ()
         if not self._is_undrained(pods):
@@ -233,7 +236,7 @@ def _by_node(pods: Collection[WorkloadPod]) -> Mapping[str, tuple[WorkloadPod, .
 
 
 def _seen_by_drains(pod: WorkloadPod) -> Hashable:
-    """Return the fields of a pod that affect a drain, apart from its creation and deletion."""
+    """Return the pod's fields that affect a drain. Use the result to compare two versions of the same pod."""
     meta = pod.metadata
     is_over = meta.deletion_grace_period_seconds == 0  # for the kubelet; a finalizer may still keep the pod
     health = (pod.status.phase, pod.ready) if is_system_pod(pod) else ()  # its budget is checked (SAF-12)

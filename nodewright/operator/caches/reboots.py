@@ -1,8 +1,9 @@
 """Tracks the reboots in progress across all NodeWrights, and makes the last check before a reboot starts (SAF-12).
 
-A plan decides node by node, and several NodeWrights write concurrently. Two plans can therefore both count on the same
-disruption that a PodDisruptionBudget allows. `Reboots.admit` repeats the check right before a node's writes, and counts
-the node as rebooting from then on. After the operator restarts, the reboot Jobs alone show which nodes are rebooting.
+A plan decides about each node separately, and several NodeWrights write concurrently. If a PodDisruptionBudget allows
+one disruption, two plans could therefore each decide to reboot a node. To prevent that, `Reboots.admit` checks the
+PodDisruptionBudgets again right before a node's writes, and counts the node as rebooting from then on. After the
+operator restarts, it finds the rebooting nodes from their reboot Jobs.
 """
 
 import math
@@ -28,7 +29,7 @@ IN_DOUBT_SECONDS: Final = 30.0
 
 
 def rebooting_nodes(stores: Stores) -> set[str]:
-    """The nodes whose reboot has begun and is not over, according to their Jobs."""
+    """Return the nodes that are rebooting, according to their reboot Jobs."""
     jobs = stores.jobs.by_index(BY_REBOOT, REBOOT)
     return {
         node.name for job in jobs if (node := _node_of(stores, job)) is not None and reboot_is_in_progress(node, job)
@@ -36,7 +37,10 @@ def rebooting_nodes(stores: Stores) -> set[str]:
 
 
 class Reboots:
-    """Implements `RebootInputs` from the caches. Create only one: its store subscriptions are never removed."""
+    """Implements `RebootInputs` from the caches.
+
+    Create only one instance, because an instance never unsubscribes from the caches.
+    """
 
     def __init__(self, stores: Stores, pods: PodWatches) -> None:
         self._stores = stores
@@ -65,7 +69,10 @@ class Reboots:
 
     @contextmanager
     def admit(self, cr: CR, plan: NodePlan) -> Iterator[bool]:
-        """Yield whether the node's writes may proceed: False only if they would start a reboot that has to wait."""
+        """Yield whether the node's writes may proceed.
+
+        The value is False only if the writes would start a reboot that a PodDisruptionBudget does not allow yet.
+        """
         node = plan.node.name
         if cr.spec is None or not any(map(_reboots, plan.creates)):
             yield True

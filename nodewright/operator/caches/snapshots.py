@@ -107,7 +107,7 @@ def _parse_cr(source: NodeWrightObject, before: _ParsedCR | None) -> CR:
 
 
 def _parse_spec(source: NodeWrightObject) -> tuple[NodeWrightSpec | None, tuple[Fault, ...], NodeWrightSpec | None]:
-    """Return the spec, its validation errors, and the readable part of a malformed spec."""
+    """Return the parsed spec, its validation errors and, if the spec has type errors, the part that is readable."""
     spec, misshapen = parse_leniently(NodeWrightSpec, source.spec, path="spec")
     if misshapen:
         # Act on no part of a malformed spec: a selector that was dropped would select every node.

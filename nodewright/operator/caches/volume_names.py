@@ -1,4 +1,4 @@
-"""Maps PersistentVolumeClaims to their volumes' names in a node's `status.volumesInUse` (SAF-14).
+"""Finds the name under which a PersistentVolumeClaim's volume appears in a Node's `status.volumesInUse` (SAF-14).
 
 The claim and its PersistentVolume are read once, when a node's drain first needs them. Neither kind is watched.
 """
@@ -39,7 +39,7 @@ class VolumeNames:
         self._group = group
 
     def stop(self) -> None:
-        """Stop starting lookups and drop all results."""
+        """Disable new lookups and drop all results."""
         self._group = None
         self._names.clear()
 

@@ -1,4 +1,4 @@
-"""Makes the hook calls that plans ask for, and keeps the replies for the next reconcile (HOK-3, HOK-4)."""
+"""Makes the hook calls that a reconcile requests, and keeps the responses for the next reconcile (HOK-3, HOK-4)."""
 
 import logging
 import uuid
@@ -28,9 +28,9 @@ class _Calls:
 
 
 class Callers:
-    """Repeats each hook call at the hook's `interval`, for as long as plans ask for the call.
+    """Repeats each hook call every `interval`, for as long as the NodeWright's latest plan requests the call.
 
-    Once no plan asks for a call, its last reply is dropped within one `interval`.
+    When a call is no longer requested, its last response is dropped within one `interval`.
     """
 
     def __init__(self, client: HookClient, *, clock: Clock, enqueue: Callable[[str], None]) -> None:

@@ -24,23 +24,26 @@ from nodewright.operator.hooks.replies import Response, hook_reply, query_for, q
 
 MOST_CALLS: Final = 16
 MOST_CALLS_PER_ENDPOINT: Final = 8
-"""Fewer than `MOST_CALLS`, so that an endpoint that hangs cannot block the others."""
+"""The limit on concurrent calls to one endpoint.
+
+It is lower than `MOST_CALLS`, so that an endpoint that hangs cannot block calls to other endpoints.
+"""
 _QUERY_PATH: Final = "/api/v1/query"
 _READ_OF_REPLY: Final = 4 * 1024
 _READ_OF_QUERY: Final = 64 * 1024
 _FAILURES: Final = (
-    (ssl.SSLCertVerificationError, "its TLS certificate is not trusted; check the endpoint's caFile and host name"),
+    (ssl.SSLCertVerificationError, "the endpoint's TLS certificate is not trusted; check its caFile and host name"),
     (ssl.SSLError, "the TLS handshake failed"),
-    (aiohttp.ClientConnectorDNSError, "its host name cannot be resolved"),
+    (aiohttp.ClientConnectorDNSError, "the endpoint's host name cannot be resolved"),
     (aiohttp.ClientConnectorError, "the connection could not be opened"),
     (aiohttp.ClientResponseError, "the response is not valid HTTP"),
 )
-"""Replacements for the exceptions' own messages, which contain the URL."""
+"""The message to show for each exception type. An exception's own message is not shown, since it contains the URL."""
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """The request for a NodeWright's hook. A hook with a query sends the query instead of `body`."""
+    """The request for a NodeWright's hook. If the hook has a Prometheus query, the query is sent instead of `body`."""
 
     nodewright: str
     hook: Hook

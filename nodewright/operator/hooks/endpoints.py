@@ -1,4 +1,7 @@
-"""The endpoints of `HOOK_ENDPOINTS_FILE`. Errors never quote file contents, which may be secret (HOK-1)."""
+"""Reads the hook endpoints from the file that `HOOK_ENDPOINTS_FILE` names (HOK-1).
+
+Error messages never quote the contents of a file, which may be secret.
+"""
 
 import ssl
 from collections.abc import Collection, Mapping
@@ -48,17 +51,17 @@ class Endpoints:
         self._path = path
 
     def names(self) -> Collection[str]:
-        """The names of the endpoints; none while the file cannot be read."""
+        """Return the names of the endpoints. The result is empty if the file cannot be read."""
         try:
             return self._entries().keys()
         except EndpointError:
             return ()
 
     def get(self, name: str) -> Endpoint:
-        """The endpoint of that name. Raises `EndpointError`."""
+        """Return the endpoint called `name`. Raise `EndpointError` if it is missing or invalid."""
         entries = self._entries()
         if name not in entries:
-            raise EndpointError("it is not in HOOK_ENDPOINTS_FILE; add it there (chart value hookEndpoints)")
+            raise EndpointError("the endpoint is not in HOOK_ENDPOINTS_FILE; add it there (chart value hookEndpoints)")
         return _endpoint(entries[name])
 
     def _entries(self) -> Mapping[str, object]:
@@ -69,19 +72,23 @@ class Endpoints:
 
 def _endpoint(entry: object) -> Endpoint:
     if not isinstance(entry, dict) or not all(key in _FIELDS and isinstance(entry[key], str) for key in entry):
-        raise EndpointError(f"its entry in HOOK_ENDPOINTS_FILE must be a map of strings with only {', '.join(_FIELDS)}")
+        raise EndpointError(
+            f"the endpoint's entry in HOOK_ENDPOINTS_FILE must be a map of strings with only {', '.join(_FIELDS)}"
+        )
     if ("url" in entry) == ("urlFile" in entry):
-        raise EndpointError("its entry in HOOK_ENDPOINTS_FILE needs exactly one of url and urlFile")
+        raise EndpointError("the endpoint's entry in HOOK_ENDPOINTS_FILE needs exactly one of url and urlFile")
     if entry.get("format", Format.CLOUDEVENTS) not in tuple(Format):
-        raise EndpointError(f"its format must be one of {', '.join(Format)}")
-    files = {key: _read(entry[key], f"its {key}") for key in ("urlFile", "caFile", "tokenFile") if key in entry}
+        raise EndpointError(f"the endpoint's format must be one of {', '.join(Format)}")
+    files = {
+        key: _read(entry[key], f"the endpoint's {key}") for key in ("urlFile", "caFile", "tokenFile") if key in entry
+    }
     if empty := [key for key, text in files.items() if not text]:
-        raise EndpointError(f"its {empty[0]} is empty")
+        raise EndpointError(f"the endpoint's {empty[0]} is empty")
     url, token = _url(files.get("urlFile") or entry["url"]), files.get("tokenFile", "")
     if not (token.isascii() and token.isprintable()):
-        raise EndpointError("its tokenFile must contain one line of ASCII text")
+        raise EndpointError("the endpoint's tokenFile must contain one line of ASCII text")
     if token and (url.user or url.password):
-        raise EndpointError("it has both a tokenFile and a user in its URL; remove one of them")
+        raise EndpointError("the endpoint has both a tokenFile and a user in its URL; remove one of them")
     return Endpoint(url, token, files.get("caFile", ""), Format(entry.get("format", Format.CLOUDEVENTS)))
 
 
@@ -92,7 +99,7 @@ def _url(text: str) -> URL:
             return url
     except ValueError:
         pass
-    raise EndpointError("its URL must begin with https:// or http:// and name a host")
+    raise EndpointError("the endpoint's URL must begin with https:// or http:// and name a host")
 
 
 def _read(path: str, what: str) -> str:
@@ -126,4 +133,4 @@ def _trusting(ca: str) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(cadata=ca.encode("ascii", "ignore").decode() or "-")
     except (ssl.SSLError, ValueError):
-        raise EndpointError("its caFile contains no PEM certificate") from None
+        raise EndpointError("the endpoint's caFile contains no PEM certificate") from None

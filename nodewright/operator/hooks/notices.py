@@ -38,7 +38,8 @@ class Notice:
 class Progress:
     """Compares each status of one NodeWright with the previous status, to produce notifications.
 
-    The first comparison is with the stored status, so that a new leader repeats few notifications.
+    The first status is compared with the status stored in the cluster. This keeps a new leader from resending most of
+    the notifications that the previous leader sent.
     """
 
     def __init__(self, stored: Mapping[str, Any]) -> None:

@@ -39,7 +39,7 @@ class _Queued:
 
 
 class Notifier:
-    """Keeps one queue for each `Notify` hook, and sends from it in order."""
+    """Queues notifications separately for each `Notify` hook, and sends each hook's notifications in order."""
 
     def __init__(self, client: HookClient, *, clock: Clock, registry: CollectorRegistry) -> None:
         self._client = client
@@ -54,7 +54,10 @@ class Notifier:
         )
 
     def follow(self, cr: CR) -> None:
-        """Track the NodeWright while it has a `Notify` hook, starting from its stored status."""
+        """Start tracking the NodeWright's status if it has a `Notify` hook, and stop tracking if it has none.
+
+        The first notifications describe the changes since the stored status.
+        """
         if not _notify_hooks(cr):
             self.forget(cr.name)
         elif cr.name not in self._progress or self._progress[cr.name][0] != cr.meta.uid:

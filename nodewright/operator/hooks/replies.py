@@ -1,4 +1,4 @@
-"""Turns what an endpoint sent into a verdict, and into text that is safe to show (HOK-1, HOK-2)."""
+"""Converts an endpoint's response to a verdict, and to text that is safe to show to users (HOK-1, HOK-2)."""
 
 import base64
 import re
@@ -60,7 +60,10 @@ class _QueryResult(msgspec.Struct):
 
 
 def query_reply(response: Response, endpoint: Endpoint) -> HookReply:
-    """Evaluate a Prometheus query: an empty result allows, any series denies, and an error is unknown."""
+    """Convert the response to a Prometheus query to a verdict.
+
+    The verdict is `ALLOWED` if the result is empty, `DENIED` if it has any series, and `UNKNOWN` after an error.
+    """
     is_ok = response.status == HTTPStatus.OK
     if is_ok and response.is_cut and _HAS_SERIES.search(response.body):
         return HookReply(Verdict.DENIED, "the query returned too many series to list")
@@ -85,7 +88,9 @@ def printable(text: str) -> str:
 
 def _series_reply(data: _Data, endpoint: Endpoint) -> HookReply:
     if data.result_type not in ("vector", "matrix"):
-        return HookReply(Verdict.UNKNOWN, "the query returns a single value; write one that returns series")
+        return HookReply(
+            Verdict.UNKNOWN, "the query returns a single value; change it to return time series (a vector)"
+        )
     series = msgspec.json.decode(data.result, type=list[_Series])
     if not series:
         return HookReply(Verdict.ALLOWED)

@@ -19,7 +19,7 @@ from nodewright.operator.hooks.notifier import Notifier
 
 
 class Hooks:
-    """Calls hooks and sends notifications. It is active only during `run`, which only the leader calls."""
+    """Calls hooks and sends notifications. Nothing is sent unless `run` is running, and only the leader calls `run`."""
 
     def __init__(
         self,

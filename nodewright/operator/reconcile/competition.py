@@ -1,10 +1,11 @@
 """The leader's in-memory state for sharing MaintenancePolicy budgets among all NodeWrights (BUD-8, BUD-9).
 
-A *claim* is the record on a Node that a NodeWright uses budget for that node. A claim counts as pending from the moment
-it is planned until the cache shows it or its write is known to have failed. A *demand* describes the budget that a
-NodeWright is waiting for.
+A *claim* is a record on a Node. It says that a NodeWright may disrupt the node, so the node counts against the budget.
+A claim is *pending* from the moment it is planned until the cache shows it or its write is known to have failed. A
+*demand* lists the nodes that a NodeWright would start if the budget allowed it.
 
-The next leader needs none of this state: it lists the Nodes, and plans every NodeWright before it starts on a new node.
+This state need not survive a change of leader. A new leader lists the Nodes and reconciles every NodeWright before it
+starts work on any more nodes.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -38,13 +39,19 @@ _WAITS: Final = (Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
 
 @dataclass(slots=True)
 class _Competitor:
-    """What one NodeWright uses and needs of the MaintenancePolicy budgets, as of its last plan."""
+    """How much of the MaintenancePolicy budgets one NodeWright uses and waits for, according to its last plan."""
 
     demand: Demand | None = None
-    """The budget that the NodeWright waits for. None after it or a policy changes, until its next full plan."""
+    """The nodes that the NodeWright wants to start.
+
+    A change to the NodeWright or to a policy resets this to None until the NodeWright's next complete plan.
+    """
     waits: bool = False
     claiming: set[str] = field(default_factory=set)
-    """The nodes for which the NodeWright planned to use budget, where the cache does not show that yet."""
+    """The nodes that the NodeWright's plans added to a budget's usage.
+
+    A node is removed from this set once the cache shows the write, or the write is known to have failed.
+    """
     is_applying: bool = False
     is_writing: Callable[[], Container[str]] = tuple
     in_doubt: dict[str, float] = field(default_factory=dict)
@@ -53,8 +60,8 @@ class _Competitor:
 class Competition:
     """Shares MaintenancePolicy budgets among NodeWrights.
 
-    It shows each plan what the other NodeWrights use and need (`Rivals`), and requeues waiting NodeWrights when budget
-    may have become available.
+    It tells each reconcile how much budget the other NodeWrights use and wait for (see `Rivals`). It also requeues
+    waiting NodeWrights when budget may have become available.
     """
 
     def __init__(self, stores: Stores, enqueue: Enqueue) -> None:
@@ -66,10 +73,13 @@ class Competition:
         stores.nodewrights.subscribe(self._cr_changed)
 
     def rivals(self, policies: Iterable[Maintenance], now: float) -> Rivals:
-        """Return the budget that each NodeWright waits for, and the nodes whose use of budget is not cached yet.
+        """Return what a reconcile must know about the other NodeWrights to share the budgets with them.
+
+        The result has the nodes that each NodeWright wants to start. It also has the nodes that already count against a
+        budget, although the cache does not show that yet.
 
         When a policy changes or a maintenance window opens, all NodeWrights are planned again before budget is given
-        out. Otherwise the first NodeWright to reconcile would take it.
+        out. Otherwise the first NodeWright to reconcile would take the budget, regardless of priority.
         """
         before, self._policies = self._policies, [(each, each.calendar.admits(now)) for each in policies]
         if not self._policies:
@@ -107,7 +117,10 @@ class Competition:
                 self._wake(but=cr)
 
     def failed(self, cr: str) -> None:
-        """Record that a NodeWright that cannot be planned needs no budget, so that it does not block the others."""
+        """Record that this NodeWright could not be reconciled.
+
+        No budget is reserved for it then, so that it does not block other NodeWrights.
+        """
         self._note_demand(cr, ())
 
     def forget(self, cr: str) -> None:
@@ -116,9 +129,10 @@ class Competition:
         self._wake()
 
     def watching(self, admit: Admit) -> Admit:
-        """Wrap `admit` to observe the result of each write that makes a node count against a budget.
+        """Wrap `admit` to detect failures of the writes that add a node to a budget's usage.
 
-        If the response is lost, the node keeps counting for `IN_DOUBT_SECONDS`.
+        If such a write gets no response, it may still have been stored. The node then counts against the budget for
+        `IN_DOUBT_SECONDS`.
         """
 
         @contextmanager
@@ -139,7 +153,11 @@ class Competition:
         return watched
 
     def retry_after(self) -> float | None:
-        """Return the seconds until a node whose write got no response stops counting against a budget, or None."""
+        """Return the seconds until the next `IN_DOUBT_SECONDS` timer expires, or None if there is no such timer.
+
+        A timer starts when the write that adds a node to a budget's usage gets no response. When it expires, the node
+        stops counting against the budget.
+        """
         ends = [until for each in self._competitors.values() for until in each.in_doubt.values()]
         return min(ends) - anyio.current_time() if ends and self._stores.maintenance else None
 

@@ -2,7 +2,8 @@
 
 Nodes are written concurrently, and the writes of one node strictly in order. A reconcile waits briefly for its writes.
 Slower writes continue in the background, appear in `Snapshot.busy`, and requeue the NodeWright when they end. A failed
-write affects no other node. The order of the writes makes a crash safe, without any in-memory state (LIF-2).
+write affects no other node. The writes are ordered so that the operator can recover from a crash using only what is
+stored in the cluster (LIF-2).
 """
 
 import logging
@@ -43,19 +44,22 @@ from nodewright.workloads.claims import package_label
 _log = logging.getLogger(__name__)
 PARALLEL_NODES: Final = 16
 RESERVED_NODES: Final = 8
-"""How many extra nodes may be written concurrently while writes that finish a node are queued."""
+"""How far the limit on concurrent node writes is raised while writes that finish a node are queued."""
 WAIT_SECONDS: Final = 0.5
 """How long a reconcile waits for its own writes."""
 FENCED_SECONDS: Final = 1.0
 """The delay before replanning after a write was blocked for lack of a valid lease.
 
-By then the lease is lost or renewed.
+After this delay, the process has either renewed the lease or lost it.
 """
 _STALE_LIMIT: Final = 5
 """After this many stale reads in a row, an object backs off as after any other failure."""
 
 Step = Callable[[], Awaitable[float | None]]
-"""The writes of one object. Returns the seconds until some of them should be retried, if any."""
+"""A function that makes the writes for one object.
+
+It returns the seconds until a retry is due, or None if no retry is needed.
+"""
 
 _FINALIZER = WriteKey("NodeWright", "finalizer")
 
@@ -134,7 +138,10 @@ class Executor:
     # --- what the next snapshot has to know ---------------------------------------------------------------------------
 
     def busy(self, cr: CR) -> Mapping[str, Pick | None]:
-        """Return the nodes with writes in flight, each with the batch assignment (`Pick`) that it will have."""
+        """Return the nodes with writes in flight.
+
+        Each node is mapped to the batch assignment (`Pick`) that it will have once the writes are stored.
+        """
         return {key.name: pick for key, pick in self._memory(cr).running.items() if key.kind == "Node"}
 
     def writing(self, name: str) -> set[str]:
@@ -147,7 +154,10 @@ class Executor:
         return self._memory(cr).answers.refused(anyio.current_time())
 
     def unproven(self, cr: CR) -> Mapping[str, int]:
-        """Return, by Job name, how many times in a row a stage failed for reasons other than its package (JOB-6)."""
+        """Return how many times in a row each stage has failed, by Job name.
+
+        Only failures that the package did not cause are counted (JOB-6).
+        """
         counts = self._memory(cr).unproven
         if counts:
             nodes = {node.metadata.uid for node in self._stores.nodes.values()}
@@ -161,7 +171,10 @@ class Executor:
         return job.metadata.uid if job is not None else ""
 
     def given(self, cr: CR) -> Mapping[int, int]:
-        """Return, by rollout, the next unused number in the order in which nodes are selected for batches (ROL-14)."""
+        """Return the next unused order number of each rollout.
+
+        A node gets an order number when it is selected for a batch (ROL-14).
+        """
         return self._memory(cr).given
 
     def forget(self, name: str) -> None:
@@ -205,7 +218,7 @@ class Executor:
     def _tell_what_landed(self, this: _Pass, plan: Plan) -> None:
         """Emit the events of node patches that were stored although their responses were lost.
 
-        Nodes that this plan writes are skipped, because `NodeSequence` emits their events.
+        Nodes for which this plan has writes are skipped here, because `NodeSequence` emits their events.
         """
         memory = this.memory
         if not memory.in_doubt:
@@ -220,7 +233,8 @@ class Executor:
     async def _write_configmaps(self, this: _Pass, plan: Plan) -> tuple[frozenset[str], bool]:
         """Write the packages' ConfigMaps.
 
-        Return the packages whose ConfigMap was not written, and whether any write was rejected for the first time.
+        Return two values: the packages whose ConfigMap could not be written, and whether the API server rejected a
+        write that it had not rejected before.
         """
         missing, is_news = set[str](), False
         for write in plan.configmaps:
@@ -265,7 +279,7 @@ class Executor:
             self._submit(this, key, partial(self._configmaps.delete, configmap, this.tally))
 
     async def _delete_homeless(self, delete: JobDelete, memory: WriteMemory, tally: Tally) -> None:
-        """Delete a Job of a deleted node, after a live read confirms that the node is gone (JOB-11, LIF-2)."""
+        """Delete a Job of a deleted node, after the API server confirms that the node is gone (JOB-11, LIF-2)."""
         await self._nodes.confirm_gone(delete.job)
         await self._jobs.delete(delete, memory, tally)
 
@@ -374,10 +388,10 @@ class Executor:
         return memory.answers.count(key)
 
     async def _confirmed(self, cr: CR, step: Step) -> float | None:
-        """Read the NodeWright live before a step that removes the runtime-required taint (RTR-1).
+        """Read the NodeWright from the API server again before removing the runtime-required taint from a node (RTR-1).
 
-        A user may disable the NodeWright and then taint a node. The two watches may deliver these changes in the
-        opposite order, and the new taint would be removed.
+        A user may disable the NodeWright and then taint a node. If the Node watch reports its change before the
+        NodeWright watch does, the operator would remove the new taint by mistake.
         """
         await self._crs.refresh(cr.name)
         if self._outdated(cr):

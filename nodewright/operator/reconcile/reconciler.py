@@ -40,7 +40,7 @@ class Planner(Protocol):
     """The engine methods that the reconciler calls."""
 
     def prepare(self, snapshot: Snapshot) -> bool:
-        """Warm the node cache; return True when it is full."""
+        """Evaluate some of the nodes in advance and cache the results. Return True once all nodes are cached."""
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
         """Return the plan for one reconcile."""
@@ -58,7 +58,10 @@ def held_nodes(plan: Plan) -> Mapping[str, int]:
 
 
 def current_traceparent() -> str | None:
-    """The current span as a W3C `traceparent` for stage pods (OBS-4); None outside a sampled trace."""
+    """Return the current span as a W3C `traceparent`, which is passed to stage pods (OBS-4).
+
+    Return None if no sampled trace is active.
+    """
     context = trace.get_current_span().get_span_context()
     if not context.is_valid or not context.trace_flags.sampled:
         return None
@@ -66,7 +69,7 @@ def current_traceparent() -> str | None:
 
 
 class Reconciler:
-    """Plans a NodeWright and has the executor apply the plan."""
+    """Computes the plan for a NodeWright and passes it to the executor."""
 
     def __init__(
         self,
@@ -108,11 +111,17 @@ class Reconciler:
         self._shares: dict[str, frozenset[str]] = {}
 
     def interval(self, name: str) -> float:
-        """Return the minimum seconds between two reconciles of the NodeWright. It grows with the planning time."""
+        """Return the minimum seconds between two reconciles of the NodeWright.
+
+        The longer planning takes, the longer this interval is.
+        """
         return min(self._intervals.get(name, self._plan_interval), _LONGEST_INTERVAL)
 
     def prepare(self, name: str) -> bool:
-        """Warm the engine's cache for a NodeWright on a standby; return True when it is full."""
+        """Evaluate some of a NodeWright's nodes in advance, while this replica is not the leader.
+
+        Return True once the engine has cached results for all nodes.
+        """
         cr = self._catalog.cr(name)
         if cr is None:
             self._engine.forget(name)
@@ -189,7 +198,10 @@ class Reconciler:
         return plan
 
     def waiting_at(self, node: str) -> list[str]:
-        """Return the NodeWrights that wait for other Jobs on a node. `node` is the Jobs' node label value (INT-11)."""
+        """Return the NodeWrights that are waiting for another NodeWright's Job on this node (INT-11).
+
+        `node` is the value of the Job's node label.
+        """
         return [cr for cr, nodes in self._shares.items() if node in nodes]
 
     def _next(self, plan: Plan, applied: Applied) -> float:

@@ -79,7 +79,10 @@ def register(
 
 
 def is_status_only(change: Change[NodeWrightObject]) -> bool:
-    """Whether only the status or other software's metadata changed. Such a change affects no other NodeWright."""
+    """Whether the change is limited to the NodeWright's status, or to metadata that belongs to other software.
+
+    Such a change affects no other NodeWright.
+    """
     return change.old is not None and change.new is not None and _intent(change.old) == _intent(change.new)
 
 
@@ -141,7 +144,10 @@ def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
 
 
 def node_matters(change: Change[Node]) -> bool:
-    """Whether a node's change can affect a plan. Other software's annotations and conditions (except Ready) cannot."""
+    """Whether a node's change can affect a plan.
+
+    Changes to other software's annotations and conditions are ignored, except for the Ready condition.
+    """
     old, new = change.old, change.new
     if old is None or new is None:
         return True
@@ -166,7 +172,8 @@ def _own_conditions(node: Node) -> set[tuple[str, str, str]]:
 def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
     """Return the NodeWrights that a change of a node affects.
 
-    Usually that is only the NodeWright that is working on the node, which records its progress there about ten times.
+    Most changes are progress updates, which a NodeWright writes about ten times per node. Such an update usually
+    affects only the NodeWright that wrote it.
     """
     if not node_matters(change):
         return []
@@ -194,9 +201,10 @@ def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list
 
 
 def stage_began(change: Change[Node]) -> bool:
-    """Whether the node changed only in that its node state now shows stages as started.
+    """Whether the only change to the node is that its node state now records the start of a stage.
 
-    No immediate reconcile is needed, because the reconcile that wrote this also creates the Jobs (LIF-12).
+    No immediate reconcile is needed, because the reconcile that recorded the start also creates the stage's Job
+    (LIF-12).
     """
     old, new = change.old, change.new
     if old is None or new is None or not _differs_in_records_only(old, new):
@@ -211,7 +219,7 @@ def stage_began(change: Change[Node]) -> bool:
 
 
 def _only_begun(before: str | None, after: str | None) -> bool:
-    """Whether every changed entry now shows a started stage, and was not complete before the change."""
+    """Whether every changed node state entry now shows a started stage, and none of them was complete before."""
     old, new = node_state.parse(before), node_state.parse(after)
     if isinstance(old, node_state.Malformed) or isinstance(new, node_state.Malformed) or not old.keys() <= new.keys():
         return False
@@ -264,7 +272,10 @@ def _apart_from_records(node: Node) -> Hashable:
 
 
 def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> Iterable[str]:
-    """Return the NodeWrights to reconcile when `recorder` becomes complete or incomplete on the node (ROL-17, RTR-1).
+    """Return the NodeWrights to reconcile after the NodeWright `recorder` has updated its progress on the node.
+
+    Other NodeWrights are affected if `recorder` has just completed on the node, or is no longer complete there (ROL-17,
+    RTR-1).
 
     NodeWrights with no work left on the node are omitted, unless `recorder` has `sequencing: all` or is
     runtime-required.
@@ -287,7 +298,8 @@ def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> I
 def concerned_by_node(node: Node, crs: Collection[CR]) -> set[str]:
     """Return the NodeWrights that select the node or have an annotation on it.
 
-    If any of them has `sequencing: all`, every NodeWright that runs after that one is included too (ROL-17).
+    If one of these NodeWrights has `sequencing: all`, the result also includes all NodeWrights that run after it
+    (ROL-17).
     """
     labels, bearers = node.metadata.labels, _bearers(node)
     concerned = [
@@ -316,7 +328,10 @@ def _bearers(node: Node) -> set[str]:
 
 
 def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog) -> Iterable[str]:
-    """Return the NodeWrights to reconcile now. If the change only shows progress, enqueue them with a delay."""
+    """Return the NodeWrights to reconcile immediately after a node's change.
+
+    If the change only records the start of a stage, return none and enqueue the affected NodeWrights with a delay.
+    """
     concerned = concerned_by_change(change, catalog.crs())
     if not concerned or not stage_began(change):
         return concerned
@@ -328,8 +343,8 @@ def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog)
 def _soon(controller: Controller, change: Change[Job] | Change[Pod], trigger: str) -> None:
     """Enqueue a delayed reconcile for a change of a Job or pod.
 
-    Normal progress needs no decision, and without the delay it would cause most reconciles. If the change is urgent,
-    another trigger enqueues an immediate reconcile, and the queue keeps the earlier of the two.
+    Most such changes only show normal progress, and reconciling immediately for each would waste work. If a change is
+    urgent, another trigger enqueues an immediate reconcile, which replaces the delayed one.
     """
     for name in {name: None for item in (change.old, change.new) if item is not None for name in by_cr(item)}:
         controller.queue.add(name, after=UNHURRIED_SECONDS, trigger=trigger)
@@ -354,7 +369,7 @@ def _outcome(job: Job) -> Hashable:
 
 
 def pod_is_urgent(change: Change[Pod]) -> bool:
-    """Whether a pod's problem appeared, changed or cleared."""
+    """Whether a sign of failure in the pod's status appeared, changed or cleared. That needs an immediate reconcile."""
     return _trouble(change.old) != _trouble(change.new)
 
 
@@ -398,10 +413,11 @@ def job_is_over(change: Change[Job]) -> bool:
 
 
 def _behind_a_deletion(stores: Stores, catalog: Catalog) -> Callable[[Job], Iterable[str]]:
-    """Return a function that maps a Job of a NodeWright that is being deleted to all NodeWrights on the Job's node.
+    """Return a function that maps a Job to the NodeWrights that may be waiting for it during a deletion.
 
-    The NodeWrights that run after the deleted NodeWright wait for its Jobs, even after its annotations have been
-    removed from the node (JOB-12).
+    If the Job's owner is being deleted, the function returns all NodeWrights on the Job's node. Otherwise it returns
+    none. NodeWrights that run after the owner wait for its Jobs, even after the owner's annotations have been removed
+    from the node (JOB-12).
     """
 
     def names(job: Job) -> Iterable[str]:
@@ -435,7 +451,7 @@ def _ended_without_job(stores: Stores) -> Callable[[Change[Pod]], bool]:
 def _retry_began(stores: Stores) -> Callable[[Change[Pod]], bool]:
     """Return a predicate that is true when the pod of a retry starts its first container.
 
-    The package's entry stays `erroring` until then (LIF-11).
+    Until that container starts, the node state shows the package as `erroring` (LIF-11).
     """
 
     def predicate(change: Change[Pod]) -> bool:
@@ -467,7 +483,7 @@ def _wanting_its_name(stores: Stores) -> Callable[[ConfigMap], Iterable[str]]:
 def vanished(change: Change[Any]) -> bool:
     """Whether an object was deleted.
 
-    For a node metadata ConfigMap, no other change matters before the next Job (CON-16). For a pod, the deletion is when
-    its suspended Job stops blocking other NodeWrights (INT-11).
+    For example, a deleted node metadata ConfigMap needs a reconcile, while other changes to it can wait until the next
+    Job is created (CON-16). A suspended Job stops blocking other NodeWrights when its pod is deleted (INT-11).
     """
     return change.new is None

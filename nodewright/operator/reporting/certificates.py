@@ -1,6 +1,7 @@
-"""Provides the servers' certificates, from files or generated and stored in a Secret (ADM-25, OBS-3a).
+"""Provides the TLS certificates of the webhook and metrics servers (ADM-25, OBS-3a).
 
-Generating them needs `cryptography`, which takes 16 MiB, so it is imported on demand.
+A certificate is either read from files, or generated and stored in a Secret. Generating needs the `cryptography`
+library, which takes 16 MiB of memory and is therefore imported only when needed.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ LABELS: Final = {"app.kubernetes.io/name": "nodewright-operator"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """Names one of the operator's servers, with the Service and namespace that determine its certificate's Secret."""
+    """Identifies one of the operator's servers and its Service.
+
+    The Service's name and namespace determine the certificate's DNS names and the Secret that stores the certificate.
+    """
 
     server: str
     service: str
@@ -47,7 +51,10 @@ class Place:
 def from_files(
     manager: Manager, place: Place, tls: ServerTls, files: tuple[str, str], clock: Clock, *, metrics: RuntimeMetrics
 ) -> Callable[[], str | None]:
-    """Serve the certificate and key from files. Return a check that reports why no certificate is loaded."""
+    """Serve the certificate and key from files.
+
+    Return a readiness check, which fails with the reason for as long as no certificate is loaded.
+    """
     certificate, key = files
 
     def ends(end: datetime) -> None:
@@ -70,8 +77,8 @@ def from_secret(
 ) -> Callable[[], str | None]:
     """Serve a generated certificate from a Secret that all replicas maintain.
 
-    Return a check that reports why no certificate is available. The CA bundle is published first, so that no client
-    gets a certificate that it cannot verify.
+    Return a readiness check, which fails with the reason for as long as no certificate is available. The CA bundle is
+    published first, so that no client gets a certificate that it cannot verify.
     """
     from controller_runtime.http.certificate_secret import CertificateSecret
 

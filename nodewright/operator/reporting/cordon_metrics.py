@@ -33,7 +33,10 @@ class CordonMetrics(Collector):
     def __init__(
         self, registry: CollectorRegistry, clock: Clock, exported: Callable[[], Iterable[str]], *, publish_legacy: bool
     ) -> None:
-        """`exported` returns the names of the NodeWrights to export series for. On a standby it returns none."""
+        """`exported` is a function that returns the names of the NodeWrights whose metrics are exported.
+
+        It returns no names on a replica that is not the leader.
+        """
         self._clock = clock
         self._prefixes = ("nodewright", "skyhook") if publish_legacy else ("nodewright",)
         self._exported = exported
@@ -49,7 +52,10 @@ class CordonMetrics(Collector):
             self._tallies[cr] = _Tally(tally.until(now), tally.nodes + (1 if cr in after else -1), now)
 
     def nodewright_changed(self, change: Change[NodeWrightObject]) -> None:
-        """Reset the counter of a deleted NodeWright. Its cordoned nodes count until their annotations are removed."""
+        """Reset the counter of a deleted NodeWright.
+
+        Nodes that the NodeWright cordoned keep adding to the counter until their cordon annotations are removed.
+        """
         if change.old is None or change.new is not None:
             return
         cr = change.old.metadata.name

@@ -1,8 +1,9 @@
 """Formats logs as one JSON object or one readable line per record (OBS-5).
 
-Code uses standard library loggers, and passes the subject of a line in `extra` under the names in `CONTEXT`. Other
-`extra` fields are appended as they are. The formatters never inspect objects, so no spec, env value or ConfigMap
-content leaks by accident. Fields whose names suggest a secret are masked as well.
+Use the standard library's loggers. To say which NodeWright, node, package or stage a line is about (its *subject*),
+pass the fields listed in `CONTEXT` in `extra`. Other `extra` fields are appended as they are. The formatters never
+inspect objects, so no spec, env value or ConfigMap content leaks by accident. Fields whose names suggest a secret are
+masked as well.
 """
 
 import json
@@ -47,7 +48,11 @@ def configure(*, level: LogLevel, format: LogFormat, stream: TextIO | None = Non
 
 
 class JsonFormatter(logging.Formatter):
-    """Formats a record as one JSON object: ts, level, logger, msg, trace and span, the subject, and the error."""
+    """Formats a log record as one JSON object.
+
+    The object has `ts`, `level`, `logger` and `msg`. It also has the trace and span IDs, the `CONTEXT` fields and the
+    error, if the record has them.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the record as JSON. Values that JSON cannot represent are converted to strings."""
@@ -66,7 +71,10 @@ class JsonFormatter(logging.Formatter):
 
 
 class ConsoleFormatter(logging.Formatter):
-    """Formats a record as time, level, subject, message and other fields. A traceback follows on new lines."""
+    """Formats a log record as one line: time, level, the `CONTEXT` fields, the message and any other fields.
+
+    A traceback follows on separate lines.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the record as a readable line."""

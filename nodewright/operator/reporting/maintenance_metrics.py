@@ -20,7 +20,10 @@ _MEANINGS: Final = {
 
 
 class MaintenanceMetrics(Collector):
-    """Exports each MaintenancePolicy's gauges. Safe to scrape from another thread: values are replaced as a whole."""
+    """Exports each MaintenancePolicy's gauges.
+
+    It is safe to scrape from another thread, because stored values are replaced and never modified.
+    """
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._values: Mapping[str, Mapping[str, int | None]] = {}

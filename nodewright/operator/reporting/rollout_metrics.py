@@ -1,8 +1,8 @@
 """The rollout metrics of each NodeWright, its nodes, packages and compartments (OBS-1).
 
 The collector stores each NodeWright's latest numbers and builds the series at scrape time, so no series outlives its
-package version, compartment or NodeWright. The operator calls `publish` for each status that it builds, and `hold` for
-each reconcile.
+package version, compartment or NodeWright. The operator calls `publish` for each status that it builds. In each
+reconcile it calls `hold` to update the counts of waiting nodes.
 """
 
 from collections import Counter
@@ -19,7 +19,7 @@ from nodewright.engine.status.conditions import OURS, condition_of
 from nodewright.model.reason import Code
 
 LEGACY_POLICY: Final = "legacy"
-"""`policy_name` of a rollout without a DeploymentPolicy."""
+"""The value of the `policy_name` label for a rollout without a DeploymentPolicy."""
 UNKNOWN_STRATEGY: Final = "unknown"
 BUDGET_STRATEGY: Final = "fixed"
 """The strategy of a NodeWright without a policy: its `interruptionBudget` gives batches of one size."""
@@ -42,16 +42,18 @@ _FAMILIES: Final = (
     _Family("status", ("status",), "1 for the NodeWright's current status, 0 for the others."),
     _Family("node_status_count", ("status",), "Selected nodes in each status."),
     _Family("node_target_count", (), "Selected nodes."),
-    _Family("held_node_count", ("reason",), "Nodes that are waiting or blocked, by reason. Each counts once."),
-    _Family("package_config_held", ("package_name",), "Keys of the package's configMap whose changes are held back."),
+    _Family("held_node_count", ("reason",), "Nodes that are waiting or blocked, by reason. A node has one reason."),
+    _Family(
+        "package_config_held", ("package_name",), "Changed configMap keys of the package that cannot be applied yet."
+    ),
     _Family("oldest_hold_seconds", (), "Longest current wait of a node for protected pods, with busyNodes: Defer."),
     _Family("rollout_halted", (), "1 while the failed nodes of this revision exceed health.maxFailed, else 0."),
     _Family("condition", ("type",), "1 while the NodeWright's condition is True, else 0."),
     _Family("package_state_count", (*_PACKAGE, "state"), "Nodes on which the package is in each state."),
     _Family("package_stage_count", (*_PACKAGE, "stage"), "Nodes on which the package is at each stage."),
-    _Family("package_restarts_count", _PACKAGE, "Failed attempts at the package's current stages, over all nodes."),
+    _Family("package_restarts_count", _PACKAGE, "Failed attempts at the package's current stage, summed over nodes."),
     _Family("rollout_matched_nodes", _COMPARTMENT, "Nodes in the compartment."),
-    _Family("rollout_ceiling", _COMPARTMENT, "Most nodes that the compartment's budget allows at a time."),
+    _Family("rollout_ceiling", _COMPARTMENT, "Maximum number of nodes that the compartment may change at a time."),
     _Family("rollout_in_progress", _COMPARTMENT, "Nodes in progress in the compartment."),
     _Family("rollout_completed", _COMPARTMENT, "Complete nodes in the compartment."),
     _Family("rollout_progress_percent", _COMPARTMENT, "Progress of the compartment in percent."),
@@ -65,7 +67,10 @@ _Samples = Mapping[str, Iterable[_Sample]]
 
 
 class _PerPackage:
-    """The samples of each package by state or stage. Built at scrape time, since statuses change more often."""
+    """Computes the node counts of each package, by state or by stage.
+
+    The counts are computed at scrape time, because the status changes more often than it is scraped.
+    """
 
     def __init__(self, packages: list[tuple[str, str]], kinds: Iterable[str], counts: Counter[tuple[str, str, str]]):
         self._packages, self._kinds, self._counts = packages, kinds, counts
@@ -76,9 +81,11 @@ class _PerPackage:
 
 
 class DomainMetrics(Collector):
-    """Exports the rollout metrics (OBS-1). `publish_legacy` also exports them as `skyhook_*`, labelled `skyhook_name`.
+    """Exports the rollout metrics (OBS-1).
 
-    Safe to scrape from another thread: what is published is replaced as a whole and never changed.
+    If `publish_legacy` is true, each metric is also exported as `skyhook_*`, with the label `skyhook_name`.
+
+    It is safe to scrape from another thread, because stored values are replaced and never modified.
     """
 
     def __init__(self, registry: CollectorRegistry, *, publish_legacy: bool, clock: Clock | None = None) -> None:
@@ -93,10 +100,11 @@ class DomainMetrics(Collector):
     def publish(
         self, cr_name: str, published: Mapping[str, Any], *, policy_name: str = "", strategies: Mapping[str, str]
     ) -> None:
-        """Update a NodeWright's metrics from its full status, before truncation for size (CON-6).
+        """Update a NodeWright's metrics from its status.
 
-        Only the conditions come from the status as it is published. `policy_name` is empty without a policy.
-        `strategies` maps compartments to `fixed`, `linear` or `exponential`.
+        Pass the full status, not the version that is truncated to fit the size limit (CON-6). The conditions are the
+        exception: pass them as they are written to the cluster. `policy_name` is empty if the NodeWright has no
+        DeploymentPolicy. `strategies` maps compartments to `fixed`, `linear` or `exponential`.
         """
         self._published[cr_name] = {
             **_status_samples(published),
@@ -129,7 +137,7 @@ class DomainMetrics(Collector):
         self._published.pop(cr_name, None)
 
     def forget_all(self) -> None:
-        """Remove all series, so that a standby does not duplicate the leader's."""
+        """Remove all series, so that a former leader does not export the same series as the new leader."""
         self._published = {}
         self._oldest_hold = {}
         self._held = {}
@@ -190,8 +198,9 @@ def _package_samples(published: Mapping[str, Any]) -> _Samples:
 
     The version in the spec always has series. Another version has series only while a node still has it.
 
-    Nodes permanently keep the entries of removed packages, and `unknown` entries of other versions (LIF-10, CHG-6).
-    These entries are not part of the rollout. They are skipped, because their series would never end.
+    Node state permanently keeps the entries of removed packages, and entries in the state `unknown` for other versions
+    (LIF-10, CHG-6). These entries are skipped, because they are not part of the rollout and their series would be
+    exported forever.
     """
     wanted = _versions(published.get("packageList") or "")
     # Even across 5,000 nodes few entries differ, so count first and then examine each distinct one.

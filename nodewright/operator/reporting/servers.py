@@ -1,6 +1,7 @@
 """Serves metrics and probes, and turns statuses into metrics (OBS-1 to OBS-3).
 
-The servers also run on a standby, which is ready as soon as its caches have synced (OBS-3).
+The servers run in every replica. A replica that is not the leader reports ready as soon as its caches have synced
+(OBS-3).
 """
 
 from collections.abc import Callable, Mapping
@@ -100,7 +101,10 @@ def publisher(metrics: DomainMetrics, catalog: Catalog) -> Callable[[str, Mappin
 
 
 def _strategies(policy: Policy | None) -> dict[str, str]:
-    """Return the strategy type of each compartment. The default strategy is not inherited (ROL-6, ROL-7)."""
+    """Return the strategy type of each compartment.
+
+    A compartment does not inherit the strategy of the policy's `default` (ROL-6, ROL-7).
+    """
     if policy is None or policy.spec is None:
         return {}
     default = policy.spec.default

@@ -44,5 +44,5 @@ def tell_stage(tracer: trace.Tracer, cr: str, node: str, job: Job) -> None:
 
 
 def _nanoseconds(time: str | None) -> int | None:
-    """Return the time in nanoseconds, or None (which means now) if there is none."""
+    """Convert a timestamp to nanoseconds. Return None if it is missing, which makes the span use the current time."""
     return int(max(0.0, seconds(time))) * 1_000_000_000 or None

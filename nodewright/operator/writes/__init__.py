@@ -1,1 +1,1 @@
-"""The individual writes, their order on a node, and the retries after a rejection."""
+"""Sends the operator's writes to the API server in the required order, and retries writes that are rejected."""

@@ -25,7 +25,10 @@ _log = logging.getLogger(__name__)
 
 
 class WriteRefused(Exception):  # noqa: N818 - an outcome for the caller, not an error
-    """A ConfigMap write was rejected and is retried in `after` seconds. `first` is true for the first rejection."""
+    """The API server rejected a ConfigMap write.
+
+    The write is retried in `after` seconds. `first` is true if this write had not been rejected before.
+    """
 
     def __init__(self, text: str, after: float, *, first: bool = False) -> None:
         super().__init__(text)
@@ -45,9 +48,9 @@ class ConfigMapWrites:
         """Create or update a ConfigMap.
 
         Raises:
-            WriteRefused: it was rejected, now or recently; `Snapshot.refused` has the reason. A ConfigMap of
-                another owner is never modified (CON-16).
-            StaleCache: a different object has that name.
+            WriteRefused: the write was rejected, now or recently. `Snapshot.refused` has the reason. A ConfigMap
+                of another owner is never modified (CON-16).
+            StaleCache: a different object has the ConfigMap's name.
             ApiError, TransportError: the server failed or did not respond.
         """
         held = configmap_key(write.name)
@@ -84,7 +87,7 @@ class ConfigMapWrites:
                 raise
 
     async def _take_back(self, cr: CR, write: ConfigMapWrite, target: Target[Any]) -> bool:
-        """Restore a ConfigMap of this NodeWright that lost its label and so dropped out of the watch.
+        """Restore the label of a ConfigMap that this NodeWright owns. Without the label, the watch does not see it.
 
         Return False if the ConfigMap has another owner.
         """
@@ -100,7 +103,7 @@ class ConfigMapWrites:
         return True
 
     async def delete(self, delete: ConfigMapDelete, tally: Tally) -> None:
-        """Delete a ConfigMap that nothing needs any more, by UID."""
+        """Delete an unused ConfigMap, with its UID as a precondition."""
         meta = delete.current.metadata
         if meta.deletion_timestamp is not None:
             return

@@ -61,7 +61,7 @@ class CRWrites:
         return held.metadata.finalizers
 
     async def _confirm_left(self, cr: str) -> None:
-        """Check that the cache is up to date for the nodes that have the NodeWright's label, with a live list (LIF-2).
+        """List the nodes that have this NodeWright's status label, and raise `StaleCache` if the cache differs (LIF-2).
 
         A new leader's watch may lag behind the previous leader's writes. If the finalizer were removed on stale data,
         nothing would uncordon the NodeWright's nodes.
@@ -82,12 +82,15 @@ class CRWrites:
             if known.get(node.metadata.name) is not node:
                 news.append(node.metadata.name)
         if news:
-            raise StaleCache(f"the cache was out of date for nodes that have keys of {cr}: {shortened(news, 1)}")
+            raise StaleCache(f"the cache was out of date for nodes of NodeWright {cr}: {shortened(news, 1)}")
 
     async def _replace(
         self, source: NodeWrightObject, present: tuple[str, ...], wanted: tuple[str, ...], tally: Tally
     ) -> None:
-        """Replace the finalizers, provided that they still equal `present`. Changes to other fields are no conflict."""
+        """Replace the finalizers, provided that they still equal `present`.
+
+        Concurrent changes to other fields do not make the patch fail.
+        """
         meta = source.metadata
         target = Target(api_resources.NODEWRIGHT, self._stores.nodewrights, meta.name, meta.uid)
         body = [

@@ -1,4 +1,7 @@
-"""Limits the number of finished Jobs, so that the pod garbage collector does not delete other pods (JOB-18)."""
+"""Limits the number of finished Jobs, and so the number of finished pods (JOB-18).
+
+With too many finished pods, Kubernetes' pod garbage collector would start deleting those of other workloads.
+"""
 
 import logging
 from collections.abc import Callable, Iterable, Iterator
@@ -23,10 +26,13 @@ REFUSED_SECONDS: Final = 3600.0
 _FAILED: Final = Doubling(first=PAUSE_SECONDS, longest=600.0)
 _MOST_REFUSALS: Final = 10
 AT_ONCE: Final = 16
-"""The number of concurrent deletions. Sequential ones would fall behind the Job creations of a large rollout."""
+"""The number of concurrent deletions. Deleting one at a time could not keep up with a large rollout."""
 
 Surplus = Callable[[Iterable[Job], int], list[Job]]
-"""Selects the Jobs beyond `retain`: the oldest succeeded ones, and never failed ones."""
+"""A function that chooses which Jobs to delete to stay within `retain`.
+
+It chooses the oldest succeeded Jobs, and never a failed Job.
+"""
 
 
 class JobRetention:
@@ -58,8 +64,8 @@ class JobRetention:
     async def sweep(self) -> bool:
         """Delete the finished Jobs that exceed `JOB_RETAIN`, and return whether all of them were deleted.
 
-        One rejection does not stop the sweep. After many rejections or any other failure, the remaining Jobs are left
-        for the next sweep.
+        A single rejected deletion does not stop the others. If many deletions are rejected, or one fails for another
+        reason, the remaining Jobs are left for the next call.
         """
         if len(self._stores.jobs.keys()) <= self._retain:
             return True
@@ -77,7 +83,7 @@ class JobRetention:
         return not sweep.ended and not sweep.refusals
 
     async def _delete(self, sweep: "_Sweep") -> None:
-        """Delete one Job after the other until none is left or the sweep has ended."""
+        """Delete the Jobs in `sweep` one at a time, until none is left or failures have ended the sweep early."""
         for job in sweep.left:
             meta = job.metadata
             target = Target(
@@ -101,7 +107,10 @@ class JobRetention:
 
 @dataclass(slots=True)
 class _Sweep:
-    """The Jobs left to delete. The sweep ends early after many rejections or any other failure."""
+    """The Jobs that one call of `sweep` still has to delete.
+
+    The call ends early if many deletions are rejected, or if a deletion fails for another reason.
+    """
 
     left: Iterator[Job]
     refusals: int = 0

@@ -1,4 +1,4 @@
-"""Creates, updates and deletes Jobs and deletes their pods. The JOB rules specify this."""
+"""Creates, updates and deletes Jobs, and deletes their pods, as specified by the JOB rules in docs/spec."""
 
 import logging
 from datetime import datetime
@@ -36,8 +36,8 @@ _log = logging.getLogger(__name__)
 FREE_AFTER_SECONDS: Final = 1.0
 """The delay before reusing the name of a Job that was deleted in the background.
 
-The Job controller waits by name for the old Job's pod, so an immediate replacement may get no pod until it is nudged
-(JOB-9a, JOB-9b).
+The Job controller tracks expected pods by Job name. If a Job is recreated immediately, the controller may keep waiting
+for the old Job's pod, and create no new pod until the new Job is updated (JOB-9a, JOB-9b).
 """
 LOG_BYTES: Final = 8192
 """The most output of an interrupt that is kept on its Job (JOB-13)."""
@@ -64,11 +64,11 @@ class JobWrites:
     async def create(self, cr: CR, node: str, create: JobCreate, memory: WriteMemory, tally: Tally) -> float | None:
         """Create a stage's Job. Return the seconds until a retry, if one is needed.
 
-        The create is postponed during the backoff after a rejection, and just after a Job with the same name was
-        deleted. A rejection changes nothing and stops no other write (LIF-12).
+        The request is postponed if the API server recently rejected it, or if a Job with the same name was just
+        deleted. A rejected request does not stop the node's other writes (LIF-12).
 
-        The name makes the create idempotent: after a lost response the same name is used again, and AlreadyExists
-        counts as success if the Job is ours (trap 56).
+        Job names are deterministic, so it is safe to repeat the request after a lost response. AlreadyExists counts as
+        success if the existing Job is the one that this operator created (trap 56).
 
         Raises:
             ApiError, TransportError: the server failed or did not respond.
@@ -97,7 +97,11 @@ class JobWrites:
         return None
 
     async def _taken(self, cr: CR, create: JobCreate, memory: WriteMemory, error: AlreadyExists) -> float | None:
-        """Handle AlreadyExists: succeed if the existing Job is ours and not cached yet, otherwise back off (JOB-9)."""
+        """Handle an AlreadyExists response to the creation of a Job (JOB-9).
+
+        Treat it as success if this operator created the Job and the cache did not show it yet. Otherwise retry with
+        backoff.
+        """
         target = self._target(create.name)
         before = target.store.get(target.key)
         found = await self._cluster.refresh(target)
@@ -109,10 +113,10 @@ class JobWrites:
         return self._refuse(memory, held, text=error.message, reason=ALREADY_EXISTS)
 
     async def mark(self, mark: JobMark, tally: Tally) -> None:
-        """Annotate the Job to say that its outcome is stored on the node, and set its TTL in the same write (JOB-3).
+        """Annotate the Job to show that its result is recorded in the node state, and set its TTL (JOB-3).
 
-        This is the Job's last write, so it also clears `managedFields`, which makes up a third of what the Job costs
-        the API server.
+        This is the operator's last write to the Job, so it also clears `managedFields`. That reduces the Job's size in
+        the API server by about a third.
         """
         meta = mark.job.metadata
         body = {
@@ -130,7 +134,10 @@ class JobWrites:
         await self._cluster.patch(self._target(meta.name, meta.uid), body, PatchType.MERGE)
 
     async def nudge(self, nudge: JobNudge, tally: Tally) -> None:
-        """Write a time into an annotation of the Job (JOB-9b, SAF-5)."""
+        """Write a timestamp into an annotation of the Job.
+
+        This either prompts the Job controller to create a missing pod (JOB-9b), or records a reboot's deadline (SAF-5).
+        """
         meta = nudge.job.metadata
         body = {"metadata": {"uid": meta.uid, "annotations": {nudge.key: nudge.at}}}
         tally.writes += 1
@@ -150,7 +157,10 @@ class JobWrites:
         )
 
     async def end(self, verdict: JobVerdict | JobLogs, tally: Tally) -> None:
-        """Save an interrupt's last log lines, then fail its Job if it has used up its restarts (INT-13b).
+        """Save the last log lines of an interrupt in an annotation of its Job.
+
+        If the interrupt has reached its restart limit, also fail the Job by adding the condition `FailureTarget`
+        (INT-13b).
 
         The Job controller turns `FailureTarget` into `Failed` once the pod has ended.
         """
@@ -192,7 +202,7 @@ class JobWrites:
             text = raw[-LOG_BYTES:].decode(errors="replace")
         except (ApiError, TransportError) as error:
             _log.info("cannot read the logs of pod %s: %s", pod.metadata.name, error)
-            silence = f"its log could not be read: {error}"
+            silence = f"the container's log could not be read: {error}"
         if not text.strip():
             waiting = next((s.state.waiting for s in pod.status.init_container_statuses if s.state.waiting), None)
             text = f"{waiting.reason}: {waiting.message}" if waiting is not None else silence
@@ -222,8 +232,8 @@ class JobWrites:
 def _version(target: Target[Job], meta: ObjectMeta) -> str:
     """Return the resource version to use as the precondition of a delete.
 
-    If the cached Job is unchanged since the plan, this is the newest known version. Otherwise it is the version that
-    the plan saw.
+    If the cached Job has not changed since the plan was made, return the newest known version. Otherwise return the
+    version that the plan was based on, so that the delete fails.
     """
     held = target.store.get(target.key)
     if held is not None and held.metadata is meta:

@@ -31,7 +31,7 @@ RETRY_SECONDS: Final = 10.0
 class MaintenanceStatus:
     """Publishes the status of MaintenancePolicies on the leader.
 
-    Create only one, because its store subscriptions are never removed.
+    Create only one instance, because an instance never unsubscribes from the caches.
     """
 
     def __init__(

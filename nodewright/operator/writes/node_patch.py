@@ -17,8 +17,10 @@ Operation = dict[str, Any]
 def operations(node: Node, patch: NodePatch, *, resource_version: str) -> list[Operation]:
     """Return the JSON patch operations for `node`, or an empty list if nothing would change.
 
-    `resource_version` is the newest version at which the node had this content. If the live node gives the same
-    operations as the cached node, all tests hold. Callers use that to tell an invalid patch from a concurrent change.
+    `resource_version` is the newest version at which the node had this content.
+
+    To find out why a patch was rejected, call this again with the node as read from the API server. If the operations
+    are the same, the patch itself is invalid. If they differ, the node was changed concurrently.
     """
     parts = [
         *map_operations("/metadata/annotations", node.metadata.annotations, patch.annotations),
@@ -32,7 +34,7 @@ def operations(node: Node, patch: NodePatch, *, resource_version: str) -> list[O
 
 
 def condition_operations(node: Node, entries: Sequence[Mapping[str, Any]]) -> list[Operation] | None:
-    """Return operations that write the conditions in the same patch as the labels and annotations.
+    """Return JSON patch operations for the node's conditions, to append to the patch of its labels and annotations.
 
     Return None if the conditions need a separate request. An existing condition is replaced at its index, after a test
     of its type. A missing condition is appended.

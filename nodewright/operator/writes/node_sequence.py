@@ -1,4 +1,7 @@
-"""Makes the writes of one node, ordered so that the next plan can finish them after a crash (LIF-12, JOB-3)."""
+"""Sends the writes for one node in order (LIF-12, JOB-3).
+
+The order ensures that if the operator crashes partway, the next reconcile can make the remaining writes.
+"""
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext
@@ -34,18 +37,25 @@ from nodewright.operator.writes.observed_writes import is_refusal
 from nodewright.operator.writes.write_memory import Tally, WriteMemory
 
 StageEnded = Callable[[str, str, Job], None]
-"""Called once for each finished Job when it is recorded, with the names of its NodeWright and its node."""
+"""A callback that runs once when a finished Job's result is recorded.
+
+Its arguments are the NodeWright's name, the node's name and the Job.
+"""
 
 FRESH_SECONDS: Final = 2.0
 """How long after a node's first write its plan may still evict a pod or create a Job.
 
-A request can hang for half a minute, and meanwhile the NodeWright may be paused or a protected pod may arrive. The node
-is then planned again, and the next plan creates what is missing, as after a crash (LIF-12).
+A request can hang for half a minute, and meanwhile the NodeWright may be paused or a protected pod may arrive. So after
+this time the evictions and Job creations are skipped, and the next reconcile decides whether they are still needed
+(LIF-12).
 """
 
 
 Admit = Callable[[CR, NodePlan], AbstractContextManager[bool]]
-"""Wraps a node's writes. If it yields False, they are skipped and the node is planned again (SAF-12)."""
+"""A function that returns a context manager, inside which a node's writes are made.
+
+If the context manager yields False, the writes are skipped and the node is planned again (SAF-12).
+"""
 
 
 def admit_all(_cr: CR, _plan: NodePlan) -> AbstractContextManager[bool]:
@@ -67,7 +77,7 @@ class NodeSequence:
         batch_shown: Callable[[str], Awaitable[None]],
         admit: Admit = admit_all,
     ) -> None:
-        """`batch_shown(cr)` waits briefly until the NodeWright's stored status shows its new batch."""
+        """`batch_shown(cr)` is a function that waits briefly until the NodeWright's new batch appears in its status."""
         self._admit = admit
         self._nodes = nodes
         self._evictions = evictions
@@ -80,11 +90,12 @@ class NodeSequence:
     async def carry_out(self, cr: CR, plan: NodePlan, memory: WriteMemory, tally: Tally) -> float | None:
         """Apply every step of the plan. Return the seconds until a rejected write should be retried, if any.
 
-        The first failure raises and ends the sequence, except for a rejected Job (LIF-12).
+        If a write fails, its error is raised and the remaining steps are skipped. The exception is a rejected Job
+        creation, after which the steps continue (LIF-12).
 
-        The Node is read live before a Job is deleted, and before a Job is created for an entry that a previous
-        reconcile wrote. The reason is that the Job cache may be ahead of the Node cache after the process was suspended
-        or the leader changed.
+        The Node is read from the API server before a Job is deleted. It is also read before a Job is created, unless
+        this plan patches the Node too. These reads are needed because the Node cache may lag behind the Job cache after
+        the process was suspended or the leader changed.
         """
         with self._admit(cr, plan) as is_admitted:
             return await self._carry_out(cr, plan, memory, tally) if is_admitted else 0.0
@@ -126,7 +137,7 @@ class NodeSequence:
         return min((wait for wait in waits if wait is not None), default=None)
 
     def tell_what_landed(self, cr: CR, plan: NodePlan, memory: WriteMemory) -> None:
-        """Emit the events of a patch whose response was lost, if the Node shows that it was stored (JOB-17)."""
+        """If a previous patch of the Node got no response but was stored, emit that patch's events now (JOB-17)."""
         for event in memory.proven(plan):
             self._emit(cr, plan, event)
 

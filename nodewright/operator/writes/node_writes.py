@@ -1,4 +1,8 @@
-"""Writes to Nodes: one merged patch of labels, annotations and spec (CON-11), and the two conditions (CON-8)."""
+"""Writes to Nodes.
+
+All changes to labels, annotations and spec go into one patch (CON-11). Each NodeWright also maintains two conditions on
+the Node (CON-8).
+"""
 
 import logging
 from contextlib import suppress
@@ -46,7 +50,7 @@ class _JobSpec(msgspec.Struct, frozen=True):
 
 
 class _Job(msgspec.Struct, frozen=True):
-    """The part of a Job that the cache omits: the node of its pods."""
+    """A Job decoded only for the node name in its pod template, which the cached Job does not include."""
 
     spec: _JobSpec = _JobSpec()
 
@@ -65,13 +69,13 @@ class NodeWrites:
     async def patch(self, plan: NodePlan, tally: Tally) -> bool:
         """Patch the node, provided that the values to change are still what the plan saw.
 
-        Return whether the same request also wrote the conditions. A Node's status subresource accepts labels and
-        annotations (but not the spec), so they share one request with the conditions where possible. Node requests are
-        the main cost of a rollout.
+        Return whether the same request also wrote the conditions. A patch of a Node's status subresource can also
+        change labels and annotations, but not the spec. So where possible, labels, annotations and conditions are
+        written in one request, because Node requests are the main cost of a rollout.
 
         Raises:
             StaleCache: the values changed, or the node is gone or replaced; the cache was refreshed (trap 35).
-            Invalid: the live node passes all test operations, so the patch itself is wrong.
+            Invalid: the patch was rejected although the node has not changed, so the patch itself is wrong.
             ApiError, TransportError: anything else.
         """
         if plan.patch is None:
@@ -144,7 +148,7 @@ class NodeWrites:
         Job cache. Other software's annotations and conditions are ignored, since they may change constantly.
 
         Raises:
-            StaleCache: the node differs from the plan's, or is gone; the cache was refreshed.
+            StaleCache: the node has changed since the plan was made, or is gone. The cache was refreshed.
             ApiError, TransportError: anything else.
         """
         live = await self._cluster.refresh(self._target(plan.node))
@@ -154,7 +158,8 @@ class NodeWrites:
     def is_changed(self, plan: NodePlan) -> bool:
         """Whether another client has changed the node's labels, taints or cordon since the plan was made.
 
-        The response to the plan's own patch often shows this before the watch does (ROL-2, ROL-3, INT-2).
+        The response to the operator's own patch often reveals such a change before the watch reports it (ROL-2, ROL-3,
+        INT-2).
         """
         node, held = plan.node, self._stores.nodes.get(plan.node.name)
         if held is node:
@@ -170,9 +175,9 @@ class NodeWrites:
         )
 
     async def look_again(self, plan: NodePlan) -> None:
-        """Try to refresh the cached node after a lost response.
+        """Try to read the node into the cache after a write to it got no response.
 
-        The next reconcile may start before the watch reports the write.
+        The write may have been stored, and the next reconcile may start before the watch reports it.
         """
         with anyio.move_on_after(_LOOK_SECONDS), suppress(ApiError, TransportError):
             await self._cluster.refresh(self._target(plan.node))
@@ -180,7 +185,8 @@ class NodeWrites:
     async def confirm_gone(self, job: Job) -> None:
         """Confirm with a live read that a Job's node is gone (JOB-11).
 
-        A name that is too long for a label (CON-14) is read from the pod template.
+        The node's name normally comes from the Job's label. If the name is too long for a label (CON-14), it is read
+        from the Job's pod template.
 
         Raises:
             StaleCache: the node exists; the cache was refreshed.
@@ -204,8 +210,9 @@ class NodeWrites:
     async def conditions(self, plan: NodePlan, tally: Tally) -> None:
         """Write the NodeWright's node conditions with a strategic merge patch that includes the node's UID.
 
-        If the node lists a condition type twice, such a patch changes only the first entry or is rejected (B146). The
-        whole list is then rewritten without duplicates, after a test of the live list.
+        If the node lists a condition type twice, such a patch changes only the first entry or is rejected (B146). In
+        that case the whole list is replaced with a list without duplicates, provided that it has not changed
+        concurrently.
         """
         if not plan.conditions:
             return
@@ -269,9 +276,9 @@ class NodeWrites:
         return Target(api_resources.NODE, self._stores.nodes, node.metadata.name, node.metadata.uid)
 
     def _version(self, node: Node) -> str:
-        """Return the newest resource version at which the node's cached fields are the same as in `node`.
+        """Return the newest resource version at which the Node is known to have the same content as `node`.
 
-        Heartbeats raise the version without changing those fields.
+        Kubelet heartbeats increase the resource version without changing any field that the cache keeps.
         """
         held = self._stores.nodes.get(node.metadata.name)
         newest = self._stores.nodes.resource_version(node.metadata.name) if held is node else None
@@ -293,13 +300,16 @@ def _moved(live: Node, plan: NodePlan) -> bool:
 
 
 def _deciding(node: Node) -> tuple[object, ...]:
-    """Return the fields of a node that decisions about its Jobs depend on."""
+    """Return the node's fields that determine which Jobs are created or deleted."""
     own = {key: value for key, value in node.metadata.annotations.items() if key.startswith(keys.PREFIX)}
     return node.metadata.uid, own, node.metadata.labels, node.spec, node.status.node_info.boot_id
 
 
 def _may_be_released(live: Node, plan: NodePlan) -> bool:
-    """Whether the plan uncordons the node, and nothing that the uncordon depends on has changed on the live node."""
+    """Whether a failed uncordon can be retried on the node as just read from the API server.
+
+    That is the case if the plan uncordons the node, and the fields behind that decision have not changed.
+    """
     if plan.patch is None or plan.patch.unschedulable is not False:
         return False
     return _operations(live, plan, "") == _operations(plan.node, plan, "") and _cordons(live) == _cordons(plan.node)

@@ -1,8 +1,8 @@
 """Makes single API writes and puts each response into the cache immediately (traps 35, 36).
 
-The other modules of this package write through this module. If a rejection shows that the cache is stale, the object is
-read live into the store and `StaleCache` is raised, so that the NodeWright is planned again from current state. All
-other errors are passed to the caller.
+The other modules of this package write through this module. If a rejection shows that the cache is stale, the cached
+object is refreshed from the API server and `StaleCache` is raised, so that the NodeWright is planned again from current
+state. All other errors are passed to the caller.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,7 +40,7 @@ class Target(msgspec.Struct, Generic[T], frozen=True):
 
     @property
     def resource_version(self) -> str | None:
-        """The newest known version, for preconditions."""
+        """The object's newest known resource version, for use as a precondition."""
         return self.store.resource_version(self.key)
 
 
@@ -95,7 +95,7 @@ class Cluster:
         """Patch the object and store the response.
 
         Raises:
-            StaleCache: it is gone, or a precondition on UID or resourceVersion failed; the cache was refreshed.
+            StaleCache: the object is gone, or its UID or resourceVersion has changed. The cache was refreshed.
             ApiError, TransportError: anything else.
         """
         try:
@@ -116,7 +116,7 @@ class Cluster:
         """Delete the object if its UID (and version) still match. An object that is already gone counts as deleted.
 
         Raises:
-            StaleCache: it changed meanwhile; the cache was refreshed.
+            StaleCache: the object changed concurrently. The cache was refreshed.
             ApiError, TransportError: anything else.
         """
         try:
@@ -140,7 +140,10 @@ class Cluster:
             target.store.observe(raw)
 
     async def refresh(self, target: Target[T]) -> T | None:
-        """Read the object live into the store. Return None if it does not exist or lacks the watched label."""
+        """Read the object from the API server and update the cache.
+
+        Return None if the object does not exist, or lacks the label that the watch selects on.
+        """
         # Take the UID before the request: meanwhile the watch may deliver a new object with the same name.
         held = target.store.get(target.key)
         uid = target.uid if held is None else held.metadata.uid

@@ -1,8 +1,8 @@
 """Remembers each NodeWright's rejected writes, for the next plan and for backoff.
 
-Planning is pure and proposes a rejected write again in every reconcile. The rejection therefore goes into
-`Snapshot.refused`, and the write is skipped until its backoff has passed. Losing this state in a restart only causes
-one extra attempt.
+The engine does not remember failures, so it would plan a rejected write again in every reconcile. The rejection is
+therefore passed to the engine in `Snapshot.refused`, and the write is skipped until its backoff has passed. Losing this
+state in a restart only causes one extra attempt.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from nodewright.model.write_key import WriteKey
 FAILED = Doubling(first=0.5, longest=30.0)
 """The back-off after a transient failure: no response, or a server error."""
 _KEPT_AFTER_DUE = 60.0
-"""A rejection is dropped if the write has not been retried this long after it was due."""
+"""If a retry is overdue by this many seconds, the rejection is forgotten."""
 
 
 @dataclass(slots=True)

@@ -32,7 +32,10 @@ _log = logging.getLogger(__name__)
 SHORTEST: Final = 1.0
 """The minimum number of seconds between two status writes of one NodeWright."""
 BYTES_PER_SECOND: Final = 32 * 1024
-"""The rate of writes that only show progress. Their cost grows with the whole status, not with the change."""
+"""Limits how often a status is written just to show progress, in bytes of status per second.
+
+The cost of a write depends on the size of the whole status, not on the size of the change.
+"""
 SHOWN_SECONDS: Final = 0.5
 """How long the creation of a new batch's Jobs waits for the status to show the batch."""
 LISTED_WHOLE: Final = 100
@@ -44,7 +47,10 @@ LEAST_SECONDS: Final = 300.0
 It is shorter than `DEFAULT_INTERVAL`, so the next periodic reconcile tries the full status again.
 """
 FRUITLESS_SECONDS: Final = 300.0
-"""The delay before resending a patch that the API server pruned. The CRD may have been upgraded by then."""
+"""The delay before resending a patch whose fields the API server dropped because the CRD does not have them.
+
+The CRD may have been upgraded by then.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +94,9 @@ class _Lane:
 class StatusWriter:
     """Writes the status of NodeWrights.
 
-    `published(name, status)` is called with every status that was built, written or not; metrics use it.
-    `plan_again(name)` is called when a draft is based on a status that has changed since.
+    It takes two callbacks. `published(name, status)` updates the metrics, and is called for every status that is built,
+    even one that is not written. `plan_again(name)` requests a reconcile, and is called when the stored status has
+    changed since a draft was made.
     """
 
     def __init__(
@@ -152,7 +159,7 @@ class StatusWriter:
             lane.newest, lane.closed = None, True
 
     async def flush(self) -> None:
-        """Write each pending status once, within `FLUSH_SECONDS` in total; for a clean shutdown."""
+        """Try once to write each pending status during a graceful shutdown. Give up after `FLUSH_SECONDS` in total."""
         self._group = None
         with anyio.move_on_after(FLUSH_SECONDS, shield=True):
             for name, lane in list(self._lanes.items()):
@@ -290,7 +297,7 @@ def _is_truncated(status: Mapping[str, Any]) -> bool:
 def _log_pruned(name: str, lane: _Lane, status: Mapping[str, Any], written: NodeWrightObject) -> None:
     """Log once which status fields the API server dropped because the CRD does not have them.
 
-    A rollout that cannot record its batches waits forever.
+    Users need to know this, because a rollout waits forever if its batches cannot be recorded in the status.
     """
     kept = PublishedStatus(written.status)
     pruned = tuple(sorted(field for field, value in status.items() if value is not None and field not in kept))
@@ -306,7 +313,7 @@ def _log_pruned(name: str, lane: _Lane, status: Mapping[str, Any], written: Node
 
 
 def _log_lists(name: str, lane: _Lane, lists: Mapping[str, tuple[str, ...]]) -> None:
-    """Log the lists of nodes that are too long for a condition's message, each once per change (ROL-22)."""
+    """Log each list of nodes that is too long for a condition's message, whenever that list changes (ROL-22)."""
     for bucket, nodes in lists.items():
         before = lane.logged.get(bucket, ())
         if before == nodes:

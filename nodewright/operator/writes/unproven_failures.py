@@ -1,7 +1,7 @@
 """Counts how many times in a row a stage failed for reasons other than its package (JOB-6).
 
-The count is an annotation on the Job. This module keeps it between the deletion of one Job and the creation of the
-next. Losing a count only shortens the backoff, so counts that can no longer be used are dropped.
+The count is an annotation on the Job. When a Job is deleted, this module remembers the count until the replacement Job
+is created. Losing a count only shortens the backoff, so counts that can no longer be used are dropped.
 """
 
 from collections.abc import Callable, Collection, Mapping

@@ -20,7 +20,8 @@ _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 class VersionAnnotation:
     """Annotates each NodeWright with the operator's version.
 
-    A process tries only once for each NodeWright, so that it cannot loop with a tool that reverts the annotation.
+    The operator writes the annotation at most once per NodeWright until it restarts. This avoids an endless loop with a
+    tool that reverts the annotation.
     """
 
     def __init__(self, cluster: Cluster, stores: Stores, version: str) -> None:

@@ -21,7 +21,7 @@ EVICTED_SECONDS: Final = 30.0
 
 @dataclass(slots=True)
 class Tally:
-    """The write counts of one reconcile, for its span (OBS-4)."""
+    """Counts the writes of one reconcile. The counts become attributes of the reconcile's trace span (OBS-4)."""
 
     nodes: int = 0
     writes: int = 0
@@ -55,7 +55,10 @@ class WriteMemory:
     running: dict[WriteKey, Pick | None] = field(default_factory=dict)
     """The queued and in-flight writes, with the batch assignment (`Pick`) that each node will have afterwards."""
     given: dict[int, int] = field(default_factory=dict)
-    """Maps the newest rollout to the next unused number in the order in which nodes are selected for batches."""
+    """The next unused order number of the newest rollout, keyed by the rollout's number.
+
+    A node gets an order number when it is selected for a batch.
+    """
     stale: dict[WriteKey, int] = field(default_factory=dict)
     """How many times in a row each object's writes failed because of a stale cache."""
     in_doubt: dict[str, InDoubt] = field(default_factory=dict)
@@ -64,7 +67,10 @@ class WriteMemory:
     """The UIDs of Jobs whose span was emitted (OBS-4) and that are not yet annotated as recorded."""
 
     def note(self, pick: Pick | None) -> None:
-        """Record that a node's batch assignment (`Pick`) was written. Its order number is never reused (ROL-14)."""
+        """Record that a node's batch assignment (`Pick`) was written.
+
+        The node's position in the rollout order is then never given to another node (ROL-14).
+        """
         newest = max(self.given, default=0)
         if pick is not None and pick.rollout >= newest:
             self.given = {pick.rollout: max(self.given.get(pick.rollout, 0), pick.order + 1)}
@@ -72,7 +78,8 @@ class WriteMemory:
     def doubt(self, plan: NodePlan) -> None:
         """Remember a patch whose response was lost, with its events.
 
-        If the patch was stored, no later plan will produce those events again (JOB-17).
+        The events must be kept, because no later reconcile produces them again if the patch was in fact stored
+        (JOB-17).
         """
         if plan.patch is not None and plan.patch.annotations and plan.events:
             self.in_doubt[plan.node.name] = InDoubt(plan.node.metadata.uid, plan.patch, plan.events)
@@ -92,13 +99,13 @@ class WriteMemory:
 class Evicted:
     """The UIDs of the pods that any NodeWright has just evicted.
 
-    They cover the time until the watch shows the pods terminating (INT-6).
+    The UIDs are kept until the watch shows the pods as terminating, so that no pod is evicted twice (INT-6).
     """
 
     def __init__(self) -> None:
         self._until: dict[str, float] = {}
         self.asked: set[str] = set()
-        """The pods with an eviction request in flight. The watch may report it before the response arrives."""
+        """The pods with an eviction request in flight. The watch may show an eviction before its response arrives."""
 
     def has_asked(self, uid: str) -> bool:
         """Whether the operator requested the pod's eviction."""
@@ -116,7 +123,7 @@ class Evicted:
     def clear(self) -> None:
         """Forget all evictions when leadership ends.
 
-        The next leader may act on the pods, so only the watch is reliable.
+        Another leader may act on the pods in the meantime, so these records would become unreliable.
         """
         self._until.clear()
 
@@ -125,12 +132,12 @@ class Enqueue(Protocol):
     """Enqueues a NodeWright for another reconcile."""
 
     def __call__(self, name: str, *, after: float = 0.0, trigger: str) -> None:
-        """Enqueue the NodeWright after `after` seconds. `trigger` is a low-cardinality name for the cause."""
+        """Enqueue the NodeWright after `after` seconds. `trigger` names the cause and must have few distinct values."""
 
 
 @dataclass(slots=True)
 class Applied:
-    """The result of applying a plan: the seconds until a retry is due, and the counts for the span."""
+    """The result of applying a plan: the seconds until a retry is due, and the numbers of writes made."""
 
     tally: Tally = field(default_factory=Tally)
     requeue_after: float | None = None

@@ -1,4 +1,4 @@
-"""Runs writes with bounded concurrency, the most urgent first, in a task group that ends with leadership."""
+"""Runs a limited number of writes concurrently, the most urgent first. They are cancelled when leadership ends."""
 
 import itertools
 from collections import deque
@@ -13,7 +13,7 @@ from nodewright.model.node_plan import Urgency
 
 Work = Callable[[], Awaitable[None]]
 OLDEST_EVERY: Final = 8
-"""Every nth work item is chosen by longest wait instead of by urgency, so that no item starves."""
+"""One in this many work items is chosen by longest wait instead of by urgency, so that no item waits forever."""
 
 
 class PassWrites:
@@ -46,7 +46,7 @@ class PassWrites:
             self._settled.set()
 
     async def wait(self, seconds: float) -> None:
-        """Wait up to `seconds` for all writes to end, then set `detached`."""
+        """Wait up to `seconds` for all writes to end, then record in `detached` that the reconcile stopped waiting."""
         if self._open:
             self._settled = anyio.Event()
             with anyio.move_on_after(seconds):
@@ -57,8 +57,8 @@ class PassWrites:
 class WritePool:
     """Runs work items with a concurrency limit, by urgency and then in order of submission.
 
-    The limit rises by `reserve` while writes that finish a node are queued, so that slow writes in flight do
-    not delay them. `Work` must raise nothing but cancellation.
+    While writes that finish a node are queued, the limit is raised by `reserve`, so that those writes need not wait for
+    slow writes in flight. A `Work` item must not raise any exception other than cancellation.
     """
 
     def __init__(self, limit: int, *, reserve: int = 0) -> None:

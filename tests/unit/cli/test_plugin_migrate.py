@@ -95,7 +95,7 @@ def test_check_has_a_way_out_for_a_name_that_no_nodewright_can_have(world: World
     done = world.run("migrate check")
     assert done.code == 1
     assert "longer than 50 characters" in done.out
-    assert "Create a paused one with a shorter name" in done.out
+    assert "Create a paused NodeWright with a shorter name" in done.out
 
 
 def test_status_tells_how_far_each_mirror_is(world: World) -> None:

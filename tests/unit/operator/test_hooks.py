@@ -188,13 +188,13 @@ async def test_errors_in_the_endpoints_file_are_named_and_a_fix_needs_no_restart
         (tmp_path / "url").write_text(entry["url"] + "\n")
         async with operator(file) as running:
             cases = [
-                ({"other": entry}, "it is not in HOOK_ENDPOINTS_FILE"),
+                ({"other": entry}, "the endpoint is not in HOOK_ENDPOINTS_FILE"),
                 ({"desk": entry["url"]}, "must be a map"),
                 ({"desk": {**entry, "token": TOKEN}}, "with only url, urlFile"),
                 ({"desk": {**entry, "urlFile": str(tmp_path / "url")}}, "exactly one of"),
                 ({"desk": {**entry, "url": PATH}}, "must begin with https://"),
                 ({"desk": {**entry, "format": "irc"}}, "format must be one of"),
-                ({"desk": {**entry, "tokenFile": str(tmp_path / "none")}}, "its tokenFile cannot be read"),
+                ({"desk": {**entry, "tokenFile": str(tmp_path / "none")}}, "endpoint's tokenFile cannot be read"),
                 ({"desk": {**entry, "caFile": str(tmp_path / "token")}}, "contains no PEM certificate"),
                 ({"desk": {**entry, "caFile": other.entry["caFile"]}}, "certificate is not trusted"),
             ]
