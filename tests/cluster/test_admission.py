@@ -186,7 +186,7 @@ def test_a_package_that_a_node_has_is_not_stranded(place: Place, nodewright: str
     place.let_in("NodeWright", nodewright, packages(tuning={**SOUND, "uninstall": STAYS}), **PAUSED)
     with_entry(place, "config")
     lower = packages(tuning={**SOUND, "version": "1.0.0", "uninstall": STAYS})
-    eventually(lambda: "it is still installed on a" in place.put("NodeWright", nodewright, lower, **PAUSED)[1])
+    eventually(lambda: "package is still installed on a" in place.put("NodeWright", nodewright, lower, **PAUSED)[1])
     assert "spec.packages[tuning]: cannot be removed: it is still installed on a" in place.refused(
         "NodeWright", nodewright, packages(), **PAUSED
     )
