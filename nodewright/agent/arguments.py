@@ -41,7 +41,7 @@ DATA: base64 of {{"type": "{"|".join(INTERRUPT_TYPES)}", "services": [NAME, ...]
 
 @dataclass(frozen=True)
 class Interrupt:
-    """The interrupt to perform, decoded from the DATA argument (CON-19)."""
+    """The reboot or service restart to perform, decoded from the DATA command-line argument (CON-19)."""
 
     type: str
     services: tuple[str, ...] = ()
@@ -65,12 +65,12 @@ class Invocation:
 
     @property
     def stage(self) -> str:
-        """The mode without `-check`."""
+        """The stage that the mode belongs to, such as `apply` for both `apply` and `apply-check`."""
         return self.mode[: -len(CHECK)] if self.is_check else self.mode
 
 
 def parse(arguments: Sequence[str]) -> Invocation:
-    """Parse the arguments. Raises UsageError, which names the problem."""
+    """Parse the command-line arguments. Raises UsageError if they are invalid."""
     if not arguments:
         raise UsageError("MODE is missing")
     mode, rest = arguments[0], list(arguments[1:])

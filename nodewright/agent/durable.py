@@ -1,6 +1,7 @@
 """Atomic file writes: after a reboot or a kill, a file has either its old or its new content (AGT-8).
 
-All changes to flags, markers and history use this module.
+The agent uses this module to change all files that record its progress: step flags, interrupt markers and the version
+history.
 """
 
 from __future__ import annotations
@@ -46,10 +47,10 @@ def replacing(path: Path) -> Iterator[Path]:
 
 
 def temporary_name(path: Path) -> Path:
-    """Return a temporary name next to the file.
+    """Return a temporary path in the same directory as the file.
 
-    The same file always gets the same temporary name, so crashes do not pile up leftover files. The name is short,
-    because the file's own name may already have the maximum length.
+    The same file always gets the same temporary name, so repeated crashes leave at most one temporary file behind. The
+    temporary name is short, because the file's own name may already have the maximum length.
     """
     return path.parent / f".{hashlib.sha256(path.name.encode()).hexdigest()[:16]}.tmp"
 

@@ -1,9 +1,11 @@
 """Flag files on the host, which record the steps that succeeded so that a retry can skip them (AGT-4).
 
-A flag is the file `flags/<package>/<version>/<step path>_<base64 of "<arguments>_<returncodes>">`. Several modes, or
-several packages of one image, can run the same program with the same arguments, and so share a flag. The flag therefore
-lists where the step succeeded, such as `apply` or `apply of tuning-2`. A flag written by another agent implementation
-has no such list, and counts for every mode.
+A flag is the file `flags/<package>/<version>/<step path>_<base64 of "<arguments>_<returncodes>">`.
+
+Several modes can run the same program with the same arguments, and so can several packages that use one image. These
+steps then share one flag file. To tell them apart, the file has a line for each mode and package in which the step
+succeeded, such as `apply` or `apply of tuning-2`. A flag written by another agent implementation has no such lines, and
+counts for every mode.
 """
 
 from __future__ import annotations
@@ -22,9 +24,10 @@ from nodewright.agent.host import Host
 ALL_CHECKED: Final = "_ALL_CHECKED"
 START: Final = "START"
 _UNINSTALLING: Final = "uninstalling"
-"""The file that marks an unfinished uninstall.
+"""The name of the file that shows that an uninstall has begun and not finished.
 
-Its name sorts after the version directories, so it is removed last and survives an interrupted cleanup.
+The name sorts after the version directories. So the file is removed last, and still exists if the removal of the flags
+is interrupted.
 """
 
 _MODE_LINE: Final = "mode: "
@@ -66,7 +69,7 @@ class Flags:
             durable.write(path, "".join(f"{_MODE_LINE}{each}\n" for each in sorted({*modes, mode})))
 
     def not_done(self, step: Step, mode: str) -> None:
-        """Clear a step's flag for this mode, before the step runs again."""
+        """Remove the record that a step succeeded in this mode. Call this before the step runs again."""
         for path in self._candidates(step):
             modes = _modes(path)
             if modes is None:
@@ -90,16 +93,16 @@ class Flags:
     def begin_uninstall(self) -> None:
         """Record that an uninstall has begun.
 
-        If the uninstall is cancelled halfway, the flags no longer describe the host, so `begin_version` then removes
-        them all (CHG-9).
+        An uninstall that is cancelled halfway may have undone steps that the flags still record as done. If
+        `begin_version` finds this record, it therefore removes all flags of the package (CHG-9).
         """
         if self._package.is_dir():
             durable.write(self._package / _UNINSTALLING, "")
 
     def begin_version(self) -> None:
-        """Remove the flags of the package's other versions, so that a rollback runs their steps again.
+        """Remove the flags of the package's other versions, so that a rollback to such a version runs its steps again.
 
-        After an unfinished uninstall, remove all flags.
+        If an uninstall began and did not finish, remove the flags of all versions.
         """
         if (self._package / _UNINSTALLING).exists():
             self.remove_all()
@@ -116,7 +119,7 @@ class Flags:
         return next(self._candidates(step))
 
     def _candidates(self, step: Step) -> Iterator[Path]:
-        """Yield the possible paths of the step's flag: first ours, then that of other agent implementations."""
+        """Yield the possible paths of the step's flag file: first this agent's, then that of other implementations."""
         arguments, returncodes = list(step.arguments), list(step.returncodes)
         yield self._named(step, f"{arguments}_{returncodes}")
         yield self._named(step, f"{json.dumps(arguments)}_{json.dumps(returncodes)}")

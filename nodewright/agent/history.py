@@ -1,7 +1,8 @@
-"""The versions of a package that a host has had: `history/<package>.json`, newest first (AGT-7).
+"""Records which versions of a package a host has had, newest first, in `history/<package>.json` (AGT-7).
 
-The file name comes from `package_name` in `config.json`, so all packages that use one image share the file. If a
-package has a different name in the NodeWright, its history entries include that name, to tell the packages apart.
+The file name comes from `package_name` in `config.json`, so all packages that use one image share the file. A
+NodeWright may give a package a name other than `package_name`. The history entries of that package then include this
+name, to tell the packages apart.
 """
 
 from __future__ import annotations
@@ -16,11 +17,17 @@ from nodewright.agent.output import Output
 
 UNINSTALLED: Final = "uninstalled"
 _PACKAGE: Final = "package"
-"""The key for the package's name in a history entry. The key is omitted if the file is named after that package."""
+"""The JSON key under which a history entry stores the package's name in the NodeWright.
+
+The key is omitted if that name equals `package_name` in `config.json`.
+"""
 
 
 class History:
-    """The history of one package. `name` is its name in `config.json`, and `package` its name in the NodeWright."""
+    """The versions of one package that the host has had.
+
+    `name` is the package's name in `config.json`. `package` is the package's name in the NodeWright.
+    """
 
     def __init__(self, host: Host, root_dir: str, name: str, package: str, output: Output) -> None:
         self._path = host.path(f"{root_dir}/history/{name}.json")
@@ -39,7 +46,7 @@ class History:
         return None
 
     def record(self, version: str) -> None:
-        """Record `version` as the current one. Idempotent."""
+        """Record `version` as the package's current version. Idempotent."""
         document = self._read()
         if document is not None and self._own(document)[:1] == [version]:
             return
@@ -67,7 +74,7 @@ class History:
 
 
 def _versions(document: dict[str, Any], package: str | None) -> list[str]:
-    """Return a package's versions, newest first. With `package=None`, read the entries that name no package."""
+    """Return a package's versions, newest first. With `package=None`, use the entries that have no package name."""
     current, entries = {"version": document["current-version"]}, document["history"]
     if not entries or entries[0]["version"] != current["version"]:
         entries = [current, *entries]

@@ -37,7 +37,10 @@ class Host:
         return self.root == Path("/")
 
     def path(self, path: str, *, follow_last: bool = True) -> Path:
-        """Translate a path on the host to the path under which this process sees it. `..` stops at the host's root."""
+        """Translate a path on the host to the matching path below `root_mount`.
+
+        A `..` in the path never leads above the host's root.
+        """
         parts = list(reversed(absolute(path).parts[1:]))
         resolved: list[str] = []
         links = 0
@@ -142,7 +145,10 @@ def _replace(source: Path, path: Path) -> None:
 
 
 def _overwrite(source: Path, path: Path) -> None:
-    """Write the file in place. That is not atomic; after a crash the next attempt writes it again."""
+    """Overwrite the existing file instead of renaming a new file over it.
+
+    This is not atomic. If the agent crashes during the write, the next attempt writes the file again.
+    """
     with source.open("rb") as new, path.open("r+b") as file:
         shutil.copyfileobj(new, file)
         file.truncate()

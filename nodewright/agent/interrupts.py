@@ -1,14 +1,15 @@
 """Runs interrupts: service restarts and reboots. Each command runs once, even if the agent is restarted (AGT-5).
 
-Marker files in `interrupts/flags/<resource id>/` record the finished commands. A marker is named after its command's
-position in the list, and positions shift if another package adds services to the interrupt. So each marker also stores
-the list of services, and counts only for that list. A marker written by another agent implementation always counts.
+The agent writes a marker file in `interrupts/flags/<resource id>/` for each finished command. The file is named after
+the command's position in the list of commands. Positions shift if another package adds services to the interrupt. Each
+marker therefore stores the list of services, and is ignored if that list has changed. A marker written by another agent
+implementation is always trusted.
 
 The agent records the boot ID before a reboot. Only a different boot ID afterwards proves that the host rebooted. Some
 hosts lose their files on a reboot, so the operator also passes the old boot ID to the agent.
 
-Restarting the container runtime may kill the agent. So before it restarts a service, the agent writes a `.pending`
-marker. If the next attempt finds this marker, it repeats the restart only if systemd shows that the service was not
+Restarting the container runtime may kill the agent. The agent therefore writes a `.pending` marker before it restarts a
+service. If the next attempt finds this marker, it repeats the restart only if systemd shows that the service was not
 restarted (SAF-9).
 """
 
@@ -45,11 +46,11 @@ _PROCPS: Final = (
     "/usr/lib/systemd/system/procps.service",
 )
 _RERUN: Final = re.compile(r"^([^_]*)-r[0-9a-f]{8}_")
-"""Matches the part that a rerun adds to a resource ID (CON-21)."""
+"""Matches the `-r<8 hex digits>` that is added to a resource ID when a package is rerun (CON-21)."""
 
 
 class InterruptRun:
-    """One attempt at an interrupt."""
+    """One attempt to perform an interrupt, which is a reboot or a restart of services."""
 
     def __init__(
         self,
@@ -66,8 +67,9 @@ class InterruptRun:
     ) -> None:
         """Prepare the attempt.
 
-        `lost_boot` is the host's boot ID from before the interrupt, as given by the operator. Pass it only if the
-        package's files are missing from the host, which suggests that a reboot erased the markers too.
+        `lost_boot` is the boot ID that the host had before the interrupt, as given by the operator. Pass it only if the
+        package's files are missing from the host. In that case a reboot has probably also erased the marker files, in
+        which the agent had stored that boot ID.
         """
         self._interrupt = interrupt
         self._services_line = f"{_SERVICES_LINE}{' '.join(interrupt.services)}\n"
@@ -151,10 +153,10 @@ class InterruptRun:
         return succeeded
 
     def _was_restarted(self, pending: Path, service: str) -> bool:
-        """Whether a previous attempt restarted the service, but was killed before it could record that.
+        """Whether a previous attempt restarted the service, but was killed before it could record the restart.
 
-        True if the `pending` marker exists, unless systemd shows that the service still has the invocation ID stored in
-        the marker.
+        The `pending` marker file is written just before a restart, and stores the service's systemd invocation ID.
+        Return True if that file exists, unless the service still has the same invocation ID.
         """
         try:
             said = pending.read_text("utf-8", "replace")
@@ -166,7 +168,10 @@ class InterruptRun:
         return not before or self._invocation_id(service) != before
 
     def _invocation_id(self, service: str) -> str:
-        """Return systemd's ID for the service's current run, or "" if the service is stopped or no ID is published."""
+        """Return the service's systemd invocation ID, which changes with each restart.
+
+        Return "" if the service is stopped or systemd does not provide the ID.
+        """
         for unit in (service, f"{service}.service"):
             with contextlib.suppress(OSError):
                 return str(self._host.path(f"{_UNITS}/invocation:{unit}", follow_last=False).readlink())
@@ -228,9 +233,10 @@ class InterruptRun:
 
 
 def begin_anew(host: Host, root_dir: str, resource_id: str) -> None:
-    """Remove the interrupt's markers, so that the interrupt is performed again.
+    """Remove the files that record the interrupt's progress, so that the interrupt is performed again.
 
-    Call this when a stage that precedes the interrupt runs, because its changes need a new reboot or restart.
+    Call this when a stage that comes before the interrupt runs, such as `apply`. The changes made by that stage need a
+    new reboot or service restart.
     """
     markers = _markers(host, root_dir, resource_id)
     durable.remove_tree(markers)
@@ -270,9 +276,10 @@ def commands(interrupt: Interrupt) -> list[tuple[str, ...]]:
 def _named_commands(interrupt: Interrupt) -> list[tuple[str, tuple[str, ...]]]:
     """Return the interrupt's commands, each with the name of the marker file that records its completion.
 
-    A `restart_all_services` interrupt can also list services. Some agent implementations ignore that list, so the Job
-    has a second container that runs a `service_restart` for them. This agent restarts them in the first container and
-    uses the marker names of a `service_restart`, so the second container skips them (SAF-9).
+    A `restart_all_services` interrupt can also list individual services. Some agent implementations ignore that list,
+    so the Job has a second container that runs a `service_restart` for the listed services. This agent already restarts
+    these services in the first container. It gives their markers the names that a `service_restart` uses, so that the
+    second container does not restart the services again (SAF-9).
     """
     if interrupt.type == "node_restart":
         return [("node_restart_0", ("reboot",))]

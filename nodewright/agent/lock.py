@@ -1,9 +1,9 @@
-"""Locks that let only one agent at a time work on a package of a host (AGT-3a).
+"""File locks that prevent two agents from working on the same package on a host at the same time (AGT-3a).
 
 A Job can get two pods: the Job controller creates a second pod if the response to its first request is lost. The lock
 is an `flock`, so the kernel releases it when the process ends. The lock file is never removed, because another agent
-could still have the removed file locked. The file's content names the work that last succeeded, so that an agent that
-waited for the lock can skip that work.
+could still have the removed file locked. The lock file contains a description of the work that last succeeded. An agent
+that had to wait for the lock reads this description, to avoid repeating the same work.
 
 Packages that use the same image run concurrently, and share their flag and history files. Change these files only
 inside the context manager `alone`.
@@ -32,7 +32,7 @@ _LOOK_SOON: Final = 0.02
 
 
 class Lock:
-    """The lock of one package."""
+    """A file lock that lets only one agent at a time work on a package."""
 
     def __init__(self, host: Host, root_dir: str, package: str, *, output: Output, shutdown: Shutdown) -> None:
         self._package = package
@@ -60,7 +60,7 @@ class Lock:
                 self._output.warn(f"{self._name} cannot be locked: {error.strerror}; continuing without the lock")
                 return run()
             if waited and _noted(file) == work:
-                self._output.say("the other agent already did this work; nothing to do")
+                self._output.say("the agent that held the lock already did this work; nothing to do")
                 return True
             _note(file, "")
             succeeded = run()
@@ -82,9 +82,9 @@ class Lock:
 
 @contextlib.contextmanager
 def alone(directory: Path, output: Output) -> Iterator[None]:
-    """Hold a lock on the directory, or continue without one if it cannot be locked.
+    """Hold a lock on the directory during the `with` block. If locking fails, run the block without the lock.
 
-    Agents hold this lock only briefly, unless they are suspended or the disk hangs. A long wait is logged.
+    Agents hold this lock only briefly, unless they are suspended or the disk hangs. A long wait for the lock is logged.
     """
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(OSError):

@@ -100,8 +100,8 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
     package, version = _started(settings) or (package_config.name, package_config.version)
     if version != package_config.version:
         output.warn(
-            f"{config.FILE} has version {package_config.version}, but the package is {version}; set package_version to "
-            "the image's tag, or steps that ran for another version may be skipped"
+            f"{config.FILE} has version {package_config.version}, but the package is {version}. Set package_version to "
+            "the image's tag. Otherwise steps may be skipped because they already ran for another version"
         )
     mode = Mode(
         invocation,
@@ -129,9 +129,9 @@ def _os_error(error: OSError, invocation: Invocation) -> str:
 
 
 def _own_environment() -> dict[str, str]:
-    """Return the container's environment for the steps, without the LC_CTYPE that Python adds (PEP 538).
+    """Return the environment variables that the steps inherit from the container.
 
-    The host may not have that locale.
+    The LC_CTYPE that Python adds (PEP 538) is left out, because the host may not have that locale.
     """
     environment = dict(os.environ)
     with contextlib.suppress(OSError):
@@ -149,9 +149,10 @@ def _banner(output: Output, invocation: Invocation, environment: Mapping[str, st
 
 
 def _copy_package(invocation: Invocation, host: Host, settings: Settings) -> None:
-    """Copy the package to the host, for the legacy command line. Normally an init container does this.
+    """Copy the package's files to the host, for the legacy command line that omits ROOT_MOUNT.
 
-    Missing package files are not an error for an interrupt, which does not need them.
+    With the current command line, an init container copies the files. An interrupt does not need the files, so missing
+    files are not an error for an interrupt.
     """
     source = Path(settings.data_dir or _DEFAULT_DATA_DIR)
     if source.is_dir():
@@ -161,7 +162,7 @@ def _copy_package(invocation: Invocation, host: Host, settings: Settings) -> Non
 
 
 def _interrupted(copy_dir: Path, settings: Settings) -> tuple[str, str]:
-    """Return the name and version of the package that requested the interrupt, to choose the log directory."""
+    """Return the name and version of the package that requested the interrupt. They determine the log directory."""
     try:
         found = config.read(copy_dir)
     except AgentError:
@@ -170,7 +171,10 @@ def _interrupted(copy_dir: Path, settings: Settings) -> tuple[str, str]:
 
 
 def _started(settings: Settings) -> tuple[str, str] | None:
-    """Parse the package's name and version from the resource ID, `<cr uid>-<generation>_<package>_<version>`."""
+    """Parse the package's name and version from the resource ID.
+
+    The ID has the form `<NodeWright UID>-<generation>_<package>_<version>`.
+    """
     # Only the package's name can contain an underscore.
     _, _, rest = (settings.resource_id or "").partition("_")
     name, _, version = rest.rpartition("_")

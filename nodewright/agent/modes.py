@@ -121,13 +121,13 @@ class Mode:
         if failed:
             self._output.warn(f"{self._mode}: failed: {', '.join(failed)}")
         if missing:
-            self._output.warn(f"{self._mode}: did not run: {', '.join(missing)}")
+            self._output.warn(f"{self._mode}: checks that did not run: {', '.join(missing)}")
         return not failed and not missing
 
     def _finish(self) -> None:
-        """Update the flags and history after the mode has succeeded.
+        """Update the flag files and the version history after the mode has succeeded.
 
-        Each write is idempotent, because the mode runs again if the agent is killed here.
+        Each write is idempotent, because the whole mode runs again if the agent is killed during this update.
         """
         if self._stage == "uninstall":
             self._flags.remove_all()
@@ -221,7 +221,7 @@ class Mode:
         }
 
     def _versions(self, step: Step) -> dict[str, str]:
-        """Return the previous and the current version, in this order, for a step that sets `upgrade_step`.
+        """Return the package's previous and current versions, as variables for a step that sets `upgrade_step`.
 
         The previous version is an empty string if it is unknown.
         """

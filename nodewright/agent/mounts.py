@@ -16,11 +16,14 @@ _MS_REC: Final = 0x4000
 _MS_SLAVE: Final = 0x80000
 _NOEXEC: Final = 0x8
 _KEPT_FLAGS: Final = 0x7
-"""The mount flags read-only, nosuid and nodev. Like `_NOEXEC`, they have the same values in statvfs(2) and mount(2)."""
+"""The mount flags that a remount must preserve: read-only, nosuid and nodev.
+
+Like `_NOEXEC`, they have the same values in statvfs(2) and mount(2).
+"""
 
 
 def is_noexec(directory: Path) -> bool:
-    """Whether the mount of the directory forbids running programs."""
+    """Whether the directory is on a `noexec` mount, where programs cannot run."""
     return bool(os.statvfs(directory).f_flag & _NOEXEC)
 
 
@@ -46,14 +49,20 @@ def allow_exec(directory: Path, root: Path) -> None:
 
 
 def read_only(error: OSError, root: Path) -> str:
-    """Return the message for a write to a read-only mount (EROFS), with the host's paths of the file and the mount."""
+    """Return the error message for a write to a read-only mount (EROFS).
+
+    The message names the file and the mount by their paths on the host.
+    """
     path = Path(error.filename)
     named = Path("/") / path.relative_to(root) if path.is_relative_to(root) else path
     return f"{named} cannot be written, because {mount_point(path, root)} is mounted read-only on the host"
 
 
 def mount_point(path: Path, root: Path) -> str:
-    """Return the host's path of the mount that contains `path`. `root` is where the host's root is mounted."""
+    """Return the mount point that contains `path`, as a path on the host.
+
+    `root` is where the host's root is mounted.
+    """
     try:
         lines = Path("/proc/self/mountinfo").read_bytes().splitlines()
     except OSError:

@@ -39,12 +39,12 @@ class Output:
         return cls(host, f"{settings.log_dir}/{package}/{version}" if settings.write_logs else None)
 
     def say(self, text: str) -> None:
-        """Write a message of the agent to stdout."""
+        """Write one of the agent's own messages to stdout."""
         for line in text.splitlines():
             self.out(_ours(line))
 
     def warn(self, text: str) -> None:
-        """Write a warning of the agent to stderr."""
+        """Write one of the agent's own warnings to stderr."""
         for line in text.splitlines():
             self.err(_ours(line))
 
@@ -83,7 +83,7 @@ class Output:
                 log, self._log = self._log, None
                 with contextlib.suppress(OSError):
                     log.close()
-                self.warn(f"cannot write to the log on the host any longer: {error}")
+                self.warn(f"can no longer write to the log file on the host: {error}")
 
     def _open(self, step: str) -> BinaryIO | None:
         if self._host is None or self._directory is None:
@@ -119,7 +119,10 @@ def _now() -> str:
 
 
 def _keep_newest(directory: Path, step: str) -> None:
-    """Remove all but the newest `KEPT_LOGS` logs of the step. The step `tune` leaves the logs of `tune-disk` alone."""
+    """Remove all but the newest `KEPT_LOGS` logs of the step.
+
+    The step's name must match exactly. For example, the logs of `tune-disk` do not count as logs of `tune`.
+    """
     of_step = re.compile(rf"{re.escape(step)}-{_DATE}\.log")
     logs = [path for path in directory.iterdir() if of_step.fullmatch(path.name)]
     # The host's clock may have been set back, so logs dated in the future count as the oldest.

@@ -1,4 +1,4 @@
-"""Runs one program, in a chroot of the host or in the container, and forwards its output by line (AGT-3, AGT-6)."""
+"""Runs one program, in a chroot of the host or in the container, and forwards each output line (AGT-3, AGT-6)."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ def run(
     out: Line,
     err: Line,
 ) -> int:
-    """Run the command and return its exit code, or the negative number of the signal that ended it.
+    """Run the command and return its exit code, or the negated signal number if a signal ended it.
 
-    `root` is the program's root directory. `directory` (the working directory) and the command are resolved inside it.
-    The program gets its own session, so a signal to the agent does not interrupt it.
+    `root` is the program's root directory. The command and the working directory (`directory`) are resolved inside
+    `root`. The program runs in its own session, so it does not receive signals that are sent to the agent.
     """
 
     def enter() -> None:
@@ -86,7 +86,10 @@ class _Lines:
 
 
 def _pass_on(process: subprocess.Popen[bytes], streams: Mapping[IO[bytes], _Lines]) -> None:
-    """Forward stdout and stderr until the program ends, even if a background process still has them open."""
+    """Forward the program's stdout and stderr until the program ends.
+
+    Return even if a background process that the program started keeps these streams open.
+    """
     ended_at: float | None = None
     with selectors.DefaultSelector() as selector:
         for stream, lines in streams.items():

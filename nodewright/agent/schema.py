@@ -1,7 +1,7 @@
 """Validates a JSON document against the subset of JSON Schema that `config.schema.json` uses.
 
-That schema is the only definition of the format. An unknown keyword raises an error, so the schema cannot contain a
-rule that is not checked.
+That schema is the only definition of the format of `config.json`. A schema keyword that this module does not support
+raises an error, so no rule is silently ignored.
 """
 
 from __future__ import annotations

@@ -35,11 +35,11 @@ class Settings:
     """The settings. All directories except `data_dir` are paths on the host."""
 
     root_dir: str = "/etc/skyhook"
-    """Where flags, markers and history are."""
+    """The directory on the host for step flags, interrupt markers and the version history."""
 
     log_dir: str = "/var/log/skyhook"
     resource_id: str | None = None
-    """Identifies this run of the package. Interrupt markers are stored under it."""
+    """The ID of this run of the package. It names the directory that records the progress of an interrupt."""
 
     data_dir: str | None = None
     """The directory of the package's files in the container. Used only if the command line omits ROOT_MOUNT."""
@@ -47,7 +47,7 @@ class Settings:
     write_logs: bool = True
     always_run: bool = False
     reapply_on_reboot: bool = False
-    """Ignore flags that were written before the host's last boot (RTR-5)."""
+    """Whether to rerun steps that succeeded before the host's last boot, by ignoring their flag files (RTR-5)."""
 
     boot_id: str | None = None
     """The host's boot ID before the reboot. Set only for reboot interrupts."""

@@ -22,7 +22,7 @@ class Shutdown:
         signal.signal(signal.SIGINT, self._request)
 
     def wait(self, seconds: float) -> bool:
-        """Wait up to `seconds` for a stop request, and return whether there is one."""
+        """Wait up to `seconds` for a stop request. Return True if the agent has been asked to stop."""
         end = time.monotonic() + seconds
         # Poll, because a signal handler could deadlock on a lock that the interrupted code holds.
         while not self.requested and time.monotonic() < end:

@@ -66,7 +66,7 @@ class Tracer:
 
     @contextlib.contextmanager
     def span(self, name: str, **attributes: str | int) -> Iterator[Span]:
-        """Record a span for the duration of the context."""
+        """Record a span that covers the `with` block."""
         span = Span(name, {f"nodewright.{key}": value for key, value in attributes.items()}, started=time.time_ns())
         try:
             yield span
@@ -78,7 +78,7 @@ class Tracer:
             self._spans.append(span)
 
     def send(self) -> str | None:
-        """Send the collected spans. Return an error message, or None."""
+        """Send the collected spans. Return an error message if sending failed, and otherwise None."""
         spans, self._spans = self._spans, []
         if self._parent is None or not spans:
             return None
