@@ -14,13 +14,12 @@ from nodewright.simulator.made_pods import NAMESPACE, Body, MadePods, PodsError,
 def with_busy_pods(
     made: MadePods, given: Sequence[str], nodes: Collection[str], specs: Collection[NodeWrightSpec]
 ) -> MadePods:
-    """Return `made` with the `--busy` values in `given` applied.
+    """Add the effect of the `--busy` options in `given` to the workload pods in `made`, and return the result.
 
     `NODE=DURATION` adds a protected pod that runs on the node for that long. `NAMESPACE/POD=DURATION` makes an existing
     pod end after that time.
 
-    Raises:
-        PodsError: a value is malformed, or names no node or pod of the simulation.
+    Raises `PodsError` if a value is malformed, or names a node or pod that is not in the simulation.
     """
     existing = {f"{pod['metadata']['namespace']}/{pod['metadata']['name']}" for pod in made.pods}
     selectors = [spec.pod_non_interrupt_labels for spec in specs if not spec.pod_non_interrupt_labels.empty]
@@ -40,7 +39,7 @@ def with_busy_pods(
     notes = []
     if pods and not selectors and not any(spec.workloads.honor_pod_annotation for spec in specs):
         notes.append(
-            "drains evict the pods that --busy adds; "
+            "the pods added by --busy are not protected, so drains evict them; "
             "to protect them, set podNonInterruptLabels or workloads.honorPodAnnotation"
         )
     return replace(made, pods=(*made.pods, *pods), notes=(*made.notes, *notes), ends=ends)

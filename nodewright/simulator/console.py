@@ -9,12 +9,12 @@ from nodewright.words import printable
 
 
 class PlainConsole(Console):
-    """Interprets no markup and no emoji codes, and escapes control characters in everything it prints."""
+    """A console that ignores markup and emoji codes, and escapes control characters in everything it prints."""
 
     def __init__(self, *, stderr: bool = False, soft_wrap: bool = False) -> None:
         super().__init__(stderr=stderr, soft_wrap=soft_wrap, highlight=False, markup=False, emoji=False)
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        """Render as `Console` does, but escape control characters, except in the codes that `rich` generates."""
+        """Render as `Console` does, but escape control characters. The terminal codes that `rich` adds are kept."""
         for segment in super().render(renderable, options):
             yield segment if segment.control else segment._replace(text=printable(segment.text))

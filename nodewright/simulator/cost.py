@@ -1,4 +1,7 @@
-"""Computes how long a rollout keeps nodes cordoned, how fast it could be at best, and advice on both (WRK-10)."""
+"""Computes how long a rollout keeps nodes cordoned, and how long the rollout would ideally take (WRK-10).
+
+It also suggests settings that would shorten the cordons or the rollout.
+"""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -12,13 +15,13 @@ from nodewright.model.reason import Code
 from nodewright.simulator.timeline import Timeline, Track
 
 FAR: Final = 1.2
-"""Advice is given when an actual duration is at least this many times the ideal duration."""
+"""A setting is suggested when an actual duration is at least this many times the ideal duration."""
 _IN_PROGRESS: Final = "in_progress"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cost:
-    """How long one NodeWright's rollout kept nodes cordoned, and how long it would ideally take. Times are seconds."""
+    """How long a rollout kept nodes cordoned, and how long the rollout would ideally take, in seconds."""
 
     out_of_service: float = 0.0
     """The total time for which nodes were cordoned by this NodeWright."""
@@ -44,9 +47,10 @@ def cost_of(
     *,
     together: Container[str] = (),
 ) -> Cost:
-    """Compute the rollout's `Cost` up to now, using the budgets in `status`. Advice is given only with a `spec`.
+    """Compute the `Cost` of the rollout so far, using the budgets in the NodeWright's `status`.
 
-    `together` names the nodes that a policy with `topology.together` selects. `pacing: Rolling` does not apply to them.
+    If `spec` is given, the result also suggests settings that would lower the cost. `together` has the nodes that are
+    selected by a MaintenancePolicy with `topology.together`. These nodes run in batches even with `pacing: Rolling`.
     """
     tracks, now = list(timeline.tracks.get(name, {}).values()), timeline.now
     cordons = [(start, now if end is None else end) for track in tracks for start, end in track.cordons]
@@ -79,7 +83,10 @@ def _budget(status: Mapping[str, Any], compartment: str) -> int:
 
 
 def _seconds(track: Track, now: float, code: Code | None = None) -> float:
-    """Return how long the node was in progress. With `code`, count only the time with that reason."""
+    """Return how many seconds the node was in progress.
+
+    If `code` is given, count only the time during which the node had that reason code.
+    """
     ends = [later.at for _, later in pairwise(track.sayings)]
     return sum(
         max(end - saying.at, 0.0)
@@ -94,9 +101,10 @@ def _ideal(tracks: Iterable[Track], budget: int, now: float) -> float:
 
 
 def _batched(tracks: Iterable[Track], budget: int, now: float) -> float:
-    """Add up how long the slowest node of each batch was in progress.
+    """Return the total duration of all batches. A batch lasts as long as its slowest node was in progress.
 
-    This leaves out waits that pacing cannot shorten, such as the wait for a maintenance window.
+    This leaves out waits that `pacing: Rolling` cannot shorten, such as the wait for a maintenance window. Return 0 if
+    there is only one batch, or if the budget is one node.
     """
     slowest: dict[tuple[int, int | None], float] = {}
     for track in tracks:

@@ -28,11 +28,14 @@ STAGES: Final[Mapping[str, Range]] = {
 }
 """For each stage, the range of durations of the container that does the stage's work."""
 PULL: Final = "pull"
-"""The pseudo-stage for pulling one image to one node. It takes no time unless a duration is given."""
+"""The name that stands in for a stage when setting the duration of an image pull. By default, pulls are instant."""
 OTHERS: Final = 0.0
-"""The duration of the copy and check containers. A nonzero value would add three API writes for each container."""
+"""How long the containers that copy a package or check a stage run.
+
+A value above zero would cost three more API writes for each container.
+"""
 PACES: Final[Range] = (0.85, 1.3)
-"""The range of the factor by which each node scales its durations."""
+"""The range of node speed factors. All durations on a node are multiplied by that node's factor."""
 _SKEW: Final = 1.7
 """The exponent that skews the random durations: most are near the shortest, and a few near the longest."""
 

@@ -1,7 +1,8 @@
-"""A cluster in one event loop: the embedded API server with NodeWright's CRDs, controllers, kubelets and an operator.
+"""A simulated cluster that runs in one event loop.
 
-With `virtual_time` it runs as fast as the CPU allows. The operator is passed in as a coroutine function;
-`simulated_operator` provides the real one.
+It consists of the embedded API server with NodeWright's CRDs, the controllers, simulated kubelets and an operator. With
+`virtual_time` it runs as fast as the CPU allows. The operator is passed in as a coroutine function.
+`simulated_operator` provides that function for the real operator.
 """
 
 import asyncio
@@ -147,11 +148,10 @@ class EmbeddedCluster:
 
 
 def _with_open_status(crd: dict[str, Any]) -> dict[str, Any]:
-    """Return the CRD without its status schema, to speed up the simulation.
+    """Return the CRD with a status schema that accepts anything, to speed up the simulation.
 
-    With a thousand nodes, validating the status would be a third of the work.
-
-    The cluster tests check that the operator's statuses are valid.
+    With a thousand nodes, validating the status would take a third of the simulation's time. The cluster tests check
+    that the operator's statuses are valid.
     """
     (version,) = crd["spec"]["versions"]
     schema = version["schema"]["openAPIV3Schema"]

@@ -1,6 +1,6 @@
-"""The embedded API server and its controllers in a separate process, as a test `Cluster`.
+"""A test `Cluster` that runs the embedded API server and its controllers in a separate process.
 
-Tests written for a real control plane can also run against it. It needs neither Go nor `kubectl`.
+Tests written for a real control plane can also run against this cluster. It needs neither Go nor `kubectl`.
 """
 
 import asyncio
@@ -48,9 +48,9 @@ class EmbeddedProcess(Cluster):
         return self._folder / "admin.kubeconfig"
 
     def apply(self, path: Path | str, *, timeout: float = 60.0) -> None:
-        """Apply a file, a folder of files, or a kustomization that lists only resources, in order.
+        """Apply the manifests in a file, a folder or a kustomization, in order.
 
-        Raises ``ControlPlaneError`` if the server rejects an object.
+        A kustomization may only list resources. Raises ``ControlPlaneError`` if the server rejects an object.
         """
 
         async def apply(client: Client) -> None:

@@ -73,7 +73,7 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("folder", type=Path, help="folder for the certificates and the administrator's kubeconfig")
     add("--port", type=int, default=0, help="loopback port (default: any free port)")
-    add("--speed", type=float, default=1.0, help="speed-up factor for the delays of Jobs and orphaned pods")
+    add("--speed", type=float, default=1.0, help="divides the delays for Jobs and orphaned pods")
     add("--log-level", default="warning")
     return parser
 

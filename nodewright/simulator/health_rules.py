@@ -1,4 +1,4 @@
-"""`--fail` rules that make health checks fail. They share the syntax of the kubelets' rules."""
+"""Parses the `--fail` rules that make health checks fail. They have the same syntax as rules for containers."""
 
 import re
 from dataclasses import dataclass, replace
@@ -12,11 +12,11 @@ class Harm(StrEnum):
     """The ways in which a `--fail` rule can make a node unhealthy after its packages are complete."""
 
     UNHEALTHY = "unhealthy"
-    """The check never passes."""
+    """The health check never passes."""
     UNHEALTHY_IN_SOAK = "unhealthy_in_soak"
     """The check starts to fail the given number of seconds after the soak begins."""
     LOSE_GPUS = "lose_gpus"
-    """The node loses the given amount of a checked resource."""
+    """The node loses the given amount of an allocatable resource that a health check requires, such as GPUs."""
 
 
 _FORM: Final = re.compile(rf"(.*):({'|'.join(Harm)})((?:[=,].*)?)", re.DOTALL)
@@ -27,8 +27,8 @@ _KEYS: Final = ("cr", "package", "version", "node", "check")
 class HealthRule:
     """A parsed `--fail` rule for health checks.
 
-    `amount` is the number after `=`: seconds, or how much of a resource is lost. The `container` pattern of `rule` is
-    matched against the name of the check.
+    `amount` is the number after `=` in the outcome: a delay in seconds, or how much of a resource is lost. `rule`
+    selects the nodes and checks. Its `container` pattern is matched against the name of the health check.
     """
 
     harm: Harm

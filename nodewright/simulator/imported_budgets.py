@@ -1,8 +1,9 @@
 """Translates a real cluster's PodDisruptionBudgets into budgets that behave the same on the simulated pods.
 
 A real budget also depends on things that the simulation lacks: the replica counts of controllers, including custom
-controllers, and pods that are pending or run on other nodes. These are assumed to stay constant. So each budget becomes
-a fixed `minAvailable` over the simulated pods, chosen to leave as many spare healthy pods as the real budget has.
+controllers, and pods that are pending or run on other nodes. The simulation assumes that these do not change. Each
+budget therefore becomes a fixed `minAvailable` over the simulated pods. The value is chosen so that the simulated
+budget allows as many evictions as the real budget does.
 """
 
 import math
@@ -18,7 +19,10 @@ from nodewright.model.reboot_inputs import BudgetSelector
 from nodewright.words import shortened
 
 _WITHOUT_SCALE: Final = frozenset({"DaemonSet", "Job", "Node"})
-"""Built-in owner kinds without a scale subresource. A budget that needs their replica count allows no eviction."""
+"""The built-in kinds of pod owners that have no scale subresource.
+
+If a PodDisruptionBudget needs the replica count of such an owner, the budget allows no eviction.
+"""
 _BROKEN: Final = -1
 _NAMES_SHOWN: Final = 5
 
@@ -86,9 +90,10 @@ def is_healthy(pod: WorkloadPod) -> bool:
 def import_budgets(
     budgets: Iterable[ExportedBudget], pods: Iterable[WorkloadPod], simulated: Collection[str]
 ) -> ImportedBudgets:
-    """Translate each budget that selects at least one simulated pod.
+    """Translate each PodDisruptionBudget that selects at least one simulated pod into a budget for the simulation.
 
-    `pods` has all exported pods. `simulated` has the `namespace/name` of the pods that are simulated.
+    `pods` has all pods exported from the real cluster. `simulated` has the `namespace/name` of the pods that are
+    simulated.
     """
     by_namespace: dict[str, list[WorkloadPod]] = defaultdict(list)
     for pod in pods:
@@ -120,7 +125,10 @@ def _bounds(budget: ExportedBudget, covered: Sequence[WorkloadPod], *, healthy_h
 
 
 def _margin(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> tuple[int, int]:
-    """Return how many healthy pods the budget can spare (negative if it has too few), and how many it needs."""
+    """Return two numbers of healthy pods: how many the budget can spare, and how many it needs.
+
+    The first number is negative if the budget already has too few healthy pods.
+    """
     if budget.has_failed:
         return _BROKEN, 0
     if (status := budget.current_status) is not None:
@@ -150,10 +158,10 @@ def _share(bound: int | str, total: int) -> int:
 def _assumptions(budget: ExportedBudget, covered: Sequence[WorkloadPod]) -> Iterable[str]:
     status, healthy = budget.current_status, sum(map(is_healthy, covered))
     if budget.has_failed:
-        yield "the disruption controller cannot calculate it (SyncFailed); assuming that it keeps allowing no eviction"
+        yield "Kubernetes cannot calculate the budget (SyncFailed); assuming that the budget blocks all evictions"
     elif status is None:
         yield "no current status; assuming that the owners of its pods are scalable and have all their replicas"
     elif status.current_healthy != healthy:
-        yield "its status and the exported pods differ in the number of healthy pods; assuming that the status is right"
+        yield "its status and the export show different numbers of healthy pods; assuming that the status is right"
     elif status.current_healthy < (status.expected_pods or 0):
         yield "has fewer healthy pods than expected; assuming that the missing ones do not recover"

@@ -1,7 +1,8 @@
 """Installs the operator's prerequisites in a cluster, for an operator that runs as a local process.
 
-It applies ``deploy/cluster``: the namespace, CRDs, service account and RBAC. The operator then uses its service
-account's token, so tests find a missing permission. It works only from a checkout.
+This module applies ``deploy/cluster``: the namespace, CRDs, service account and RBAC. The operator then uses its
+service account's token, so a missing permission makes tests fail. The module works only in a checkout of the
+repository.
 """
 
 from pathlib import Path

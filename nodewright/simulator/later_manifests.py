@@ -1,4 +1,7 @@
-"""Applies manifests during a simulation (`--then FILE@TIME`). As with `kubectl apply`, omitted fields are removed."""
+"""Applies manifests during a simulation (`--then FILE@TIME`).
+
+As with `kubectl apply`, a field is removed from an object if the new manifest no longer has it.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -25,7 +28,10 @@ _RESOURCES = {
 
 @dataclass(frozen=True, slots=True)
 class Later:
-    """Manifests, and the virtual second at which they are applied. `file` is the path that the user gave."""
+    """One `--then` option: its manifests, and when to apply them, in virtual seconds.
+
+    `file` is the path that the user gave.
+    """
 
     at: float
     file: str
@@ -97,9 +103,9 @@ class Applying:
         self._last[document.kind, document.name] = document.fields["metadata"]
 
     def _check_uninstalls(self, document: Document, live: Mapping[str, Any]) -> None:
-        """Reject a change that the admission webhook would reject because nodes still have a package (ADM-18).
+        """Reject a spec change that is not allowed while a package is still installed on nodes (ADM-18).
 
-        The simulation runs no webhooks, so the check is made here.
+        In a real cluster the admission webhook makes this check. The simulation runs no webhooks.
         """
         if document.kind != keys.NODEWRIGHT_KIND:
             return

@@ -1,8 +1,8 @@
 """Builds the nodes of a simulation: generated to fit the manifests, or read from `kubectl get nodes -o json`.
 
-Generated nodes get the labels that the selectors require. If selectors exclude each other, the nodes are divided among
-them round-robin. The nodes are divided among the compartments of a DeploymentPolicy in the same way. The functions are
-pure.
+Generated nodes get the labels that the NodeWrights' selectors require. If no single node can match all selectors, the
+nodes are assigned to the selectors round-robin. Nodes are also assigned round-robin to the compartments of a
+DeploymentPolicy. The functions are pure.
 """
 
 import itertools
@@ -24,9 +24,12 @@ Labels = dict[str, str]
 _COMMAND: Final = "kubectl get nodes -o json"
 _PACKAGES_A_GIB: Final = 8_000
 _PACKAGES_A_MINUTE: Final = 5_000
-"""About how many package installations are simulated in a minute (`python -m tests.benchmarks.simulation`)."""
+"""Roughly how many package installations can be simulated in one real minute.
+
+Measured with `python -m tests.benchmarks.simulation`.
+"""
 MOST: Final = 10_000
-"""The most nodes in a simulation. A larger result would be unreadable."""
+"""The maximum number of nodes in a simulation. With more nodes, the result would be too large to read."""
 
 
 class NodesError(ValueError):
@@ -40,7 +43,7 @@ class MadeNodes:
     items: tuple[dict[str, Any], ...]
     notes: tuple[str, ...] = ()
     silent: frozenset[str] = field(default_factory=frozenset)
-    """The nodes that were not Ready in the export. They get no kubelet."""
+    """The nodes that were not Ready in the real cluster. No kubelet is simulated for them."""
 
     @property
     def names(self) -> list[str]:
@@ -59,7 +62,7 @@ def make_nodes(
     if count > MOST:
         packages = count * max(sum(len(spec.packages) for spec in specs.values()), 1)
         cost = f"about {packages // _PACKAGES_A_GIB + 1:,} GiB and {packages // _PACKAGES_A_MINUTE:,} minutes or more"
-        raise NodesError(f"{count} nodes would take {cost}; use 1 to {MOST}")
+        raise NodesError(f"simulating {count} nodes would take {cost}; use 1 to {MOST} nodes")
     if count < 1:
         raise NodesError(f"{count} nodes cannot be simulated; use 1 to {MOST}")
     groups, unfit = _groups(specs)
@@ -80,11 +83,10 @@ def make_nodes(
 def read_nodes(text: str) -> MadeNodes:
     """Read the output of `kubectl get nodes`, in JSON or YAML: a List, or single Nodes.
 
-    Names, labels, NodeWright's annotations, taints, unschedulable and boot IDs are kept. The kubelet of a node that is
-    not Ready does not respond.
+    Each node keeps its name, labels, NodeWright annotations, taints, `spec.unschedulable` and boot ID. A node that is
+    not Ready is simulated with a kubelet that does not respond.
 
-    Raises:
-        NodesError: the text is not a valid export of nodes.
+    Raises `NodesError` if the text is not a valid export of nodes.
     """
     try:
         found = objects_in(text, plural="Nodes")
@@ -119,7 +121,7 @@ def read_nodes(text: str) -> MadeNodes:
 
 
 def _check_shape(name: str, raw: Mapping[str, Any]) -> None:
-    """Check that the fields used below have the types that an API server gives them."""
+    """Check that the Node fields that this module reads have the right JSON types."""
     spec, status = raw.get("spec") or {}, raw.get("status") or {}
     for where, value, shape in (
         ("spec", spec, dict),
@@ -137,7 +139,10 @@ def _check_shape(name: str, raw: Mapping[str, Any]) -> None:
 
 
 def _checked(name: str, item: dict[str, Any]) -> dict[str, Any]:
-    """Return the node, or raise `NodesError` if the operator could not decode it and so would silently skip it."""
+    """Check that the operator can decode the node, and return the node.
+
+    Otherwise raise `NodesError`, because the operator would silently skip the node.
+    """
     try:
         msgspec.convert(item, Node)
     except msgspec.ValidationError as error:
@@ -151,7 +156,10 @@ _Group = tuple[list[LabelSelector], list[str]]
 
 
 def _groups(specs: Mapping[str, NodeWrightSpec]) -> tuple[list[_Group], list[str]]:
-    """Group the selectors that one node can satisfy together. Also return the NodeWrights that no node can match."""
+    """Divide the NodeWrights' selectors into groups, so that a single node can match all selectors of a group.
+
+    Also return the NodeWrights whose selectors no node can match.
+    """
     groups: list[_Group] = []
     unfit = []
     for name, spec in specs.items():
@@ -219,9 +227,10 @@ def _with_compartment(
     policies: Mapping[str, DeploymentPolicySpec],
     number: int,
 ) -> Labels:
-    """Add the labels of one compartment to a node's labels, unless they conflict with `selectors`.
+    """Add the labels that put a node into one DeploymentPolicy compartment.
 
-    The compartment is chosen round-robin, by the node's `number`.
+    The compartment is chosen round-robin, by the node's `number`. The labels are not added if the node would then no
+    longer match `selectors`.
     """
     labels = own
     for name in names:

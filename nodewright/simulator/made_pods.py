@@ -23,14 +23,20 @@ COMMAND: Final = "kubectl get pods,pdb -A -o json"
 MOST: Final = 100_000
 NAMESPACE: Final = "workloads"
 SCALED: Final = {"ReplicaSet": "replicasets", "Deployment": "deployments", "StatefulSet": "statefulsets"}
-"""The owner kinds whose replicas a budget counts. Each is created with as many replicas as it has simulated pods."""
+"""The kinds of pod owners whose replica count a PodDisruptionBudget reads.
+
+Each such owner is created with one replica for each of its simulated pods.
+"""
 _OTHERS: Final = "simulated.example/v1"
-"""The API version given to all other owners, so that the garbage collector leaves their pods alone."""
+"""The API version given to pod owners whose kind is not in `SCALED`.
+
+It keeps the garbage collector from deleting their pods.
+"""
 _KEPT_ANNOTATIONS: Final = ("kubernetes.io/config.mirror", keys.NON_INTERRUPTIBLE)
 _NEVER_MOUNTED: Final = {"name": "pending", "configMap": {"name": "simulated-pending"}}
-"""A volume whose ConfigMap does not exist keeps a pod Pending."""
+"""A volume that refers to a missing ConfigMap. It is added to a pod to keep the pod Pending."""
 _NEVER_READY: Final = {"conditionType": "simulated.example/ready"}
-"""A readiness gate that is never met keeps a running pod from becoming Ready."""
+"""A readiness gate that is never met. It is added to a running pod to keep the pod from becoming Ready."""
 
 
 class PodsError(ValueError):
@@ -56,10 +62,11 @@ class MadePods:
 
 
 def make_pods(count: int, nodes: Sequence[str]) -> MadePods:
-    """Generate `count` pods per node in one ReplicaSet, with a budget that lets 10% be unavailable.
+    """Generate `count` pods per node, all in one ReplicaSet.
 
-    Raises:
-        PodsError: `count` is not 1 to 250, or there are too many.
+    A PodDisruptionBudget allows 10% of the pods to be unavailable.
+
+    Raises `PodsError` if `count` is not from 1 to 250, or if the total number of pods exceeds `MOST`.
     """
     total = count * len(nodes)
     if not 1 <= count <= 250 or total > MOST:
@@ -139,7 +146,7 @@ def _view(raw: Mapping[str, Any], type_: type[View]) -> View:
 
 
 def _is_running(pod: WorkloadPod) -> bool:
-    """False for a pod that is finished, terminating, on no node, or a stage pod."""
+    """Whether the pod is a workload on a node, and is neither finished nor terminating. Stage pods do not count."""
     return bool(pod.spec.node_name) and not (pod.finished or pod.metadata.deletion_timestamp or _is_stage(pod))
 
 
@@ -151,7 +158,7 @@ def _assumptions(exported: Sequence[WorkloadPod], simulated: Sequence[WorkloadPo
     """Yield a note for each assumption that the simulation makes about these pods."""
     yield (
         "assuming that an evicted pod is replaced within seconds on any node that its nodeSelector and tolerations "
-        "allow; capacity, affinity, a nodeName in its template and volumes are not simulated"
+        "allow; the simulation ignores capacity, affinity, volumes and a nodeName in the pod template"
     )
     live = [pod for pod in exported if not pod.finished and not _is_stage(pod)]
     staying = [pod for pod in live if pod.metadata.deletion_timestamp is None]
@@ -176,7 +183,7 @@ def _assumptions(exported: Sequence[WorkloadPod], simulated: Sequence[WorkloadPo
 
 
 def _imported_pod(seen: WorkloadPod, raw: Mapping[str, Any]) -> Body:
-    """Build a pod that drains and budgets treat like the exported one."""
+    """Build a simulated copy of an exported pod, with the fields that matter to drains and PodDisruptionBudgets."""
     meta, spec = _part(raw, "metadata"), _part(raw, "spec")
     kept = {
         "name": seen.metadata.name,
@@ -205,9 +212,10 @@ def _imported_pod(seen: WorkloadPod, raw: Mapping[str, Any]) -> Body:
 
 
 def _imported_budget(budget: ExportedBudget, raw: Mapping[str, Any], bounds: Body | None) -> Body:
-    """Build a simulated budget from an exported budget and its translated `bounds`.
+    """Build the simulated copy of an exported PodDisruptionBudget.
 
-    Without `bounds`, the budget keeps its own `minAvailable` or `maxUnavailable`.
+    `bounds` has the spec fields that replace the budget's `minAvailable` or `maxUnavailable`. Without `bounds`, the
+    budget keeps its own values.
     """
     spec = _part(raw, "spec")
     kept = ("selector", "unhealthyPodEvictionPolicy", *(() if bounds else ("minAvailable", "maxUnavailable")))

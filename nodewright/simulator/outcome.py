@@ -30,7 +30,7 @@ class Ending(StrEnum):
     STUCK = "stuck"
     """Nothing more would happen without user action."""
     TIME = "time"
-    """The time limit was reached, or the rollout kept changing for too long without any stage succeeding."""
+    """The simulation reached its time limit, or the rollout kept changing for too long while no stage succeeded."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,16 +48,16 @@ class StageFigures:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
-    """The attempts at one stage of one package that failed in the same way, across all nodes."""
+    """A group of attempts that failed in the same way, for one stage of one package, across all nodes."""
 
     package: str
     version: str
     stage: str
     outcome: str
-    """As in `Span.outcome`."""
+    """How the attempts ended, in the format of `Span.outcome`."""
     attempts: int
     nodes: tuple[str, ...]
-    """In the order of their first failure."""
+    """The nodes on which the attempts failed, in the order of their first failure."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,11 +83,11 @@ class CrOutcome:
     conditions: tuple[Mapping[str, Any], ...]
     """The Ready condition, and all other conditions that are True."""
     finished_at: float | None
-    """When its last node became complete; None if any node is incomplete."""
+    """When the NodeWright's last node became complete, or None if any node is incomplete."""
     counts: Mapping[str, int]
     batches: tuple[Batch, ...]
     sizes: Mapping[str, tuple[int, ...]]
-    """The batch sizes of each compartment. A node counts only in its latest batch."""
+    """The number of nodes in each batch, by compartment. A node that was in several batches counts in the last."""
     stages: tuple[StageFigures, ...]
     failures: tuple[Failure, ...]
     unfinished: tuple[Unfinished, ...]
@@ -107,7 +107,7 @@ class BudgetOutcome:
     name: str
     nodes: tuple[str, ...]
     seconds: float
-    """The longest time for which it blocked one node."""
+    """The longest time for which the budget blocked the drain of a single node."""
     total: float
     still: tuple[str, ...]
     """The nodes whose drain the budget still blocks when the simulation ends."""
@@ -121,14 +121,14 @@ class Outcome:
     nodes: int
     ending: Ending
     seconds: float
-    """The virtual seconds until the last change."""
+    """The virtual seconds from the start of the rollout to its last change."""
     crs: tuple[CrOutcome, ...]
     played: float = 0.0
     """The virtual seconds until the simulation ended. This exceeds `seconds` by any idle time after the last change."""
     budgets: tuple[BudgetOutcome, ...] = ()
-    """The budgets that blocked a drain, the longest first."""
+    """The PodDisruptionBudgets that blocked a drain, starting with the budget that blocked for the longest time."""
     edits: tuple[tuple[float, str], ...] = ()
-    """The time and file of each `--then`."""
+    """The time and the file of each `--then` option."""
     notes: tuple[str, ...] = ()
     unused_rules: tuple[str, ...] = ()
     """The `--fail` rules that matched nothing."""
@@ -137,7 +137,10 @@ class Outcome:
 
     @property
     def succeeded(self) -> bool:
-        """Whether every node is complete and at least one was selected. Selecting none is most likely a mistake."""
+        """Whether at least one node was selected and every selected node is complete.
+
+        A rollout that selects no nodes does not count as a success, because that is most likely a mistake.
+        """
         return self.ending is Ending.COMPLETE and any(cr.nodes for cr in self.crs)
 
     @property
@@ -236,10 +239,10 @@ def _plain(cr: CrOutcome) -> dict[str, Any]:
 
 
 def of_any_node(text: str, node: str) -> str:
-    """Replace the node's name and its Job's name in a text, so that it reads the same for all nodes.
+    """Replace the names of the node and its Job in a text with placeholders, so that equal failures can be grouped.
 
-    A Job's name may contain the node's name only in an altered or truncated form, so it is also recognized by the hash
-    at its end (CON-12).
+    A Job's name may contain only an altered or truncated form of the node's name. Job names are therefore also
+    recognized by the hash at their end (CON-12).
     """
     text = re.sub(rf"Job (?:\S*{re.escape(node)}\S*|[a-z0-9-]+-[0-9a-f]{{12}}(?![\w-]))", "its Job", text)
     return re.sub(rf"(?:node )?(?<![\w.-]){re.escape(node)}(?![\w.-])", "the node", text)
@@ -253,7 +256,10 @@ def cr_outcome(
     *,
     together: Container[str] = (),
 ) -> CrOutcome:
-    """Compute a NodeWright's outcome. `together` has the nodes that a policy with `topology.together` selects."""
+    """Compute the result of one NodeWright's rollout.
+
+    `together` has the nodes that are selected by a MaintenancePolicy with `topology.together`.
+    """
     is_rolling = spec is not None and spec.pacing is Pacing.ROLLING
     tracks = timeline.tracks.get(name, {})
     finished = [track.last.at for track in tracks.values()]

@@ -1,4 +1,4 @@
-"""Works out how nodes were started under `pacing: Rolling`.
+"""Determines whether a rollout with `pacing: Rolling` started its nodes one by one or in batches.
 
 The NodeWright's status cannot show this, because it counts a rolling rollout as a single batch (WRK-1).
 """
@@ -14,18 +14,24 @@ _Period = tuple[float, float]
 
 @dataclass(frozen=True, slots=True)
 class Refills:
-    """The compartments in which nodes started after others had finished, although the status shows only one batch."""
+    """How the compartments of a `pacing: Rolling` rollout started their nodes: one by one, or in batches.
+
+    The NodeWright's status shows a single batch in both cases.
+    """
 
     rolling: frozenset[str] = frozenset()
     """The compartments in which the next node started as soon as any node finished."""
     together: tuple[tuple[str, tuple[int, ...]], ...] = ()
-    """The compartments that still ran in batches because of `topology.together`, each with its batch sizes."""
+    """The compartments that ran in batches despite `pacing: Rolling`, each with its batch sizes.
+
+    This happens when a MaintenancePolicy sets `topology.together`.
+    """
 
 
 def refills_of(tracks: Mapping[str, Track], together: Container[str], now: float) -> Refills:
     """Find which compartments of a `pacing: Rolling` NodeWright started nodes one by one, and which ran in batches.
 
-    `together` names the nodes that a policy with `topology.together` selects.
+    `together` has the nodes that are selected by a MaintenancePolicy with `topology.together`.
     """
     compartments: dict[str, dict[str, Track]] = {}
     for node, track in tracks.items():

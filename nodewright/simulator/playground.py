@@ -162,7 +162,7 @@ def _file(text: str) -> Path:
 
 
 def _rule(text: str) -> str:
-    """Validate a rule now, so that a typo is reported before the slow start of the control plane."""
+    """Validate a `--rule` value early, so that a typo is reported before the control plane starts."""
     try:
         parse_rule(text)
     except ValueError as error:
@@ -174,7 +174,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m nodewright.simulator.playground", description=__doc__)
     add = parser.add_argument
     add("--demo", action="store_true", help="apply deploy/samples/demo.yaml, watch its rollout, and exit")
-    add("--nodes", type=_count, default=20, help="number of simulated nodes (default 20); 0 if the cluster has nodes")
+    add("--nodes", type=_count, default=20, help="number of simulated nodes (default 20); 0 uses only existing nodes")
     add("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
     add("--step-seconds", type=float, default=0.5, help="how long a simulated container runs (default 0.5)")
     add("--rule", type=_rule, action="append", default=[], help="rule for the simulated kubelets; repeatable")

@@ -25,10 +25,10 @@ def parse_domains(texts: Sequence[str], nodes: int) -> dict[str, int]:
 def with_policy_labels(
     nodes: MadeNodes, policies: Sequence[Maintenance], domains: Mapping[str, int], selectors: Collection[LabelSelector]
 ) -> MadeNodes:
-    """Add the labels of `domains`, and the labels that the policies select, to the nodes.
+    """Label the nodes with their domains, and with the labels that the MaintenancePolicies select.
 
-    A policy's labels are left out if the node would then no longer match one of `selectors`. If the policies' selectors
-    exclude each other, each policy gets a share of the nodes.
+    A node does not get a policy's labels if they would stop the node from matching one of `selectors`. If no single
+    node can match all policies, the nodes are divided among the policies.
     """
     items, total = [], len(nodes.items)
     for number, item in enumerate(nodes.items):
@@ -59,6 +59,6 @@ def policy_notes(nodes: MadeNodes, policies: Sequence[Maintenance]) -> Iterator[
 
 
 def _domain(key: str, count: int, number: int, total: int) -> str:
-    """Return the domain of node `number`. Domains are ranges of consecutive nodes, so `zone-1` has the first nodes."""
+    """Return the domain, such as `zone-1`, of the node with this number. Each domain has consecutive nodes."""
     word = key.rpartition("/")[2].rpartition(".")[2][:40].lstrip("-_")
     return f"{word}-{number * count // total + 1:0{len(str(count))}d}"

@@ -53,8 +53,8 @@ class Processes:
         """Start ``nodewright operator`` with ``kubeconfig`` and return its process ID without waiting.
 
         The operator uses the production defaults, except that its ports and webhooks are off and ``AGENT_IMAGE`` is
-        set. ``environment`` overrides these settings. If ``name`` is that of a process that has ended, the new process
-        appends to the same log.
+        set. ``environment`` overrides these settings. If an earlier process had the same ``name``, the new process
+        appends to the log of that process.
         """
         settings = {"AGENT_IMAGE": AGENT_IMAGE, **_NO_PORTS, **(environment or {})}
         return self.start(name, ["-m", "nodewright", "operator", "--kubeconfig", str(kubeconfig)], environment=settings)
@@ -103,7 +103,10 @@ class Processes:
         return pid
 
     def log(self, name: str) -> Path:
-        """Return the file with the output of all runs of the process. It is removed when the ``with`` block ends."""
+        """Return the path of the process's log, which has the output of all runs under this name.
+
+        The file is removed when the ``with`` block ends.
+        """
         return self._folder / f"{name}.log"
 
     def log_tail(self, name: str, lines: int = 20) -> str:
@@ -116,7 +119,7 @@ class Processes:
         return self._keeper.exit_code(name)
 
     def check_running(self, *names: str) -> None:
-        """Raises ``ProcessError`` for the first of ``names`` that has ended."""
+        """Raise ``ProcessError`` if any of the processes in ``names`` has ended. The error names the first of them."""
         for name in names:
             code = self.exit_code(name)
             if code is not None:

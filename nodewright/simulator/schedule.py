@@ -14,7 +14,7 @@ from nodewright.simulator.timeline import Saying, Timeline
 from nodewright.words import counted
 
 History = Sequence[tuple[float, Sequence[Maintenance]]]
-"""Pairs of a time in the rollout and the policies in force from then on. The first time is 0."""
+"""The MaintenancePolicies over time, as (time, policies in force from that time) pairs. The first time is 0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,9 +30,12 @@ class Schedule:
     windows: int | None
     """The number of windows in which work started; None if no policy has windows."""
     closed: tuple[tuple[Span, ...], ...]
-    """The periods in which no work may start, for each group of nodes that share the same MaintenancePolicies."""
+    """The periods in which no work may start, for each group of nodes.
+
+    The nodes in a group are selected by the same MaintenancePolicies.
+    """
     places: Mapping[str, tuple[int, str]]
-    """For each node, the index of its group in `closed`, and its domain."""
+    """Maps each node to a pair: the index of the node's group in `closed`, and the node's domain."""
 
     def date(self, seconds: float) -> str:
         """Format the moment `seconds` after the start as a date, such as `Sat 2027-03-06 22:41 Europe/Berlin`."""
@@ -40,14 +43,14 @@ class Schedule:
         return f"{moment:%a %Y-%m-%d %H:%M} {self.zone}"
 
     def summary(self, end: float | None) -> str:
-        """Return a sentence on when the rollout ends. `end` is None if it never does."""
+        """Return a sentence that says when the rollout ends. `end` is None if the rollout never ends."""
         windows = "" if self.windows is None else counted(self.windows, "window")
         if end is None:
             return f"Started on {self.date(0)}, the rollout does not end{windows and f'; it used {windows}'}."
         return f"Started on {self.date(0)}, the rollout ends on {self.date(end)}{windows and f' and needs {windows}'}."
 
     def to_plain(self, end: float | None) -> dict[str, Any]:
-        """Return the schedule as JSON values. It is empty without a start time."""
+        """Return the schedule as JSON values. The result is empty if `start` is None."""
         if self.start is None:
             return {}
         return {

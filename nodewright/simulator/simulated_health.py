@@ -27,7 +27,7 @@ from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import Harm, HealthRule
 
 AMOUNT: Final = "8"
-"""The default amount of a checked resource, for nodes that do not report it."""
+"""The amount of an allocatable resource that a node gets if a health check needs it and the node reports none."""
 _APPROVAL: Final = re.compile(rf"{re.escape(keys.APPROVED)}=(\S+)")
 
 
@@ -36,10 +36,10 @@ def health_notes(specs: Mapping[str, NodeWrightSpec]) -> tuple[str, ...]:
     notes = []
     for name, spec in specs.items():
         if spec.health is not None and spec.health.checks:
-            notes.append(f"the health checks of {name} pass unless a --fail rule fails them")
+            notes.append(f"the health checks of {name} pass unless a --fail rule makes them fail")
         if spec.health is not None and spec.health.approve_after:
             batches = ", ".join(map(str, sorted(set(spec.health.approve_after))))
-            notes.append(f"{name} needs an approval after batch {batches}; the simulation grants each immediately")
+            notes.append(f"{name} needs an approval after batch {batches}; the simulation grants each one immediately")
     return tuple(notes)
 
 
@@ -54,14 +54,17 @@ def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> 
 
 
 class _Replies(Mapping[HookCall, HookReply]):
-    """Simulated responses of hooks. Every call is allowed, except a `Health` hook that a rule fails for that node."""
+    """The simulated responses of hooks.
+
+    Hooks allow everything, except that a `Health` hook denies a node if a `--fail` rule says so.
+    """
 
     def __init__(self, denied: Container[tuple[str, str]]) -> None:
         self._denied = denied
 
     def __getitem__(self, call: HookCall) -> HookReply:
         if call.hook.when is When.HEALTH and (call.hook.name, call.node) in self._denied:
-            return HookReply(Verdict.DENIED, "a --fail rule applies")
+            return HookReply(Verdict.DENIED, "denied by a --fail rule")
         return HookReply(Verdict.ALLOWED)
 
     def __iter__(self) -> Iterator[HookCall]:
@@ -72,9 +75,10 @@ class _Replies(Mapping[HookCall, HookReply]):
 
 
 class SimulatedHealth:
-    """Simulates what health checks read from a node, starting when the node's verification or soak begins.
+    """Simulates the data that health checks read about a node.
 
-    `specs` has the current spec of each NodeWright, by name.
+    The data appears when the node's health checks or its soak begin. `specs` has the current spec of each NodeWright,
+    by name.
     """
 
     def __init__(
@@ -89,10 +93,10 @@ class SimulatedHealth:
         self._approved: dict[str, str] = {}
         self._reports = 0
         self.denied: set[tuple[str, str]] = set()
-        """The (hook, node) pairs for which the hook denies."""
+        """The (hook name, node name) pairs for which the hook responds with a denial."""
 
     def never_applied(self) -> list[str]:
-        """Return the rules that matched nothing."""
+        """Return the text of each `--fail` rule that matched no health check."""
         return [rule.text for _, rules in self._rules for rule in rules.never_applied()]
 
     def added_to(self, snapshot: Snapshot) -> Snapshot:
@@ -104,7 +108,7 @@ class SimulatedHealth:
         return None if (pod := self._pods.get((query, node))) is None else (pod,)
 
     def observe(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
-        """Grant pending approvals, and report the health of nodes that have just begun their verification or soak."""
+        """Grant pending approvals, and report the health of nodes whose health checks or soak have just begun."""
         health, loop = self._specs[cr].health, asyncio.get_running_loop()
         if health is None:
             return
@@ -129,9 +133,10 @@ class SimulatedHealth:
                 self._later.setdefault((cr, node.name), []).append(timer)
 
     def _rule(self, cr: str, node: str, check: Check, *, soaks: bool, is_first: bool) -> HealthRule | None:
-        """Return the first rule that fails this check during the soak (`soaks`) or during verification.
+        """Return the first `--fail` rule that makes this health check fail on the node, or None.
 
-        An `unhealthy` or `unhealthy_in_soak` rule without `check=` applies only to the NodeWright's first check.
+        With `soaks`, consider only the rules for the soak. Otherwise consider only the rules for the checks before the
+        soak. An `unhealthy` or `unhealthy_in_soak` rule without `check=` applies only to the NodeWright's first check.
         """
         steps = [
             Step(node=node, pod=node, cr=cr, package=name, version=package.version, container=check.name)

@@ -19,9 +19,9 @@ from nodewright.simulator.embedded_cluster import Operator
 IDENTITY: Final = "nodewright-operator-0"
 AGENT_IMAGE: Final = "ghcr.io/nvidia/nodewright/agent:6.4.2"
 PLAN_INTERVAL: Final = 1.0
-"""The virtual seconds between two reconciles.
+"""The minimum time between two reconciles, in virtual seconds.
 
-Planning takes no virtual time, so without this a large rollout would be planned again for every event. A longer
+Planning takes no virtual time. Without this interval, a large rollout would be planned again for every event. A longer
 interval would distort the rollout's times.
 """
 
@@ -30,7 +30,10 @@ PROGRESS_SECONDS: Final = 60.0
 
 
 Played = Callable[[Snapshot], Snapshot]
-"""A function that adds simulated data that the API server does not store, such as hook responses, to a snapshot."""
+"""A function that adds simulated data to a snapshot.
+
+The data is of a kind that the API server does not store, such as hook responses.
+"""
 
 
 def _as_it_is(snapshot: Snapshot) -> Snapshot:
@@ -38,14 +41,14 @@ def _as_it_is(snapshot: Snapshot) -> Snapshot:
 
 
 class PassWatcher(Protocol):
-    """Receives the outcomes of a NodeWright's nodes after each reconcile."""
+    """A callback that receives the status of a NodeWright's nodes after each reconcile."""
 
     def __call__(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
-        """Receive the outcomes that changed since the previous reconcile. The first call gets those of all nodes."""
+        """Receive the node outcomes that changed since the previous reconcile. The first call includes all nodes."""
 
 
 class WatchedEngine:
-    """Wraps the production engine. After each reconcile it reports the outcomes that changed to a watcher."""
+    """Wraps the production engine. After each reconcile, it passes the changed node outcomes to a `PassWatcher`."""
 
     def __init__(self, settings: PlanSettings, *, watcher: PassWatcher, played: Played = _as_it_is) -> None:
         self._engine = Engine(settings)
@@ -74,7 +77,7 @@ class WatchedEngine:
 
 
 def real_operator(namespace: str, watcher: PassWatcher, played: Played = _as_it_is) -> Operator:
-    """Return an operator for that namespace, without leader election and without servers."""
+    """Return a function that runs the real operator for this namespace, without leader election or HTTP servers."""
 
     async def run(server: ApiServer, clock: Clock) -> int:
         def client() -> EmbeddedClient:

@@ -1,8 +1,8 @@
 """Simulates workload pods: creates them, replaces evicted pods, and records which budgets blocked evictions.
 
 This module stands in for the ReplicaSet controller and the scheduler. An evicted pod that has a controller is recreated
-on a node that its nodeSelector and tolerations allow. The node with the fewest pods of the same owner is chosen. If no
-node is eligible, the replacement waits.
+on a node that its nodeSelector and tolerations allow. Among these nodes, the replacement goes to the node that runs the
+fewest pods of the same owner. If no node is eligible, the replacement waits.
 """
 
 import asyncio
@@ -128,7 +128,10 @@ class SimulatedWorkloads:
             self._waiting.append(body)
 
     def _free_node(self, body: Body) -> str | None:
-        """Return the eligible node with the fewest pods of the same owner, or None."""
+        """Choose a node for a replacement pod: the eligible node that runs the fewest pods of the same owner.
+
+        Return None if no node is eligible.
+        """
         owners = body["metadata"].get("ownerReferences") or ()
         if any(one["kind"] == "DaemonSet" for one in owners):
             return str(body["spec"]["nodeName"])
@@ -151,8 +154,8 @@ class SimulatedWorkloads:
     def _node_changed(self, change: Change[Node]) -> None:
         """Record which PodDisruptionBudgets block the node's reboot.
 
-        In this case the API server rejects no eviction, so the budgets are read from the Node's annotation that lists
-        the blocking pods (SAF-12).
+        A blocked reboot causes no rejected eviction that could be recorded. The budgets are therefore read from the
+        Node annotation that lists the blocking pods (SAF-12).
         """
         if change.new is None:
             return

@@ -36,12 +36,12 @@ from nodewright.simulator.simulated_workloads import SimulatedWorkloads
 from nodewright.simulator.timeline import Batch, Saying, Span, Timeline, TimelineLedger
 
 LOOK_SECONDS: Final = 5.0
-"""How often the end conditions are checked, in virtual seconds."""
+"""How often the simulation checks whether it should end, in virtual seconds."""
 OFF_BEAT_SECONDS: Final = 0.0005
 STILL_SECONDS: Final = 25 * 60.0
 """If no stage is running, the rollout counts as stalled after this long without a change.
 
-No retry backoff exceeds ten minutes.
+The value must exceed the longest delay before a retry, which is ten minutes.
 """
 HANGING_SECONDS: Final = 2 * 3600.0
 """If a stage is running, the rollout counts as stalled after this long without a change.
@@ -49,15 +49,21 @@ HANGING_SECONDS: Final = 2 * 3600.0
 The longest stage timeout is added to this time.
 """
 NO_SUCCESS_SECONDS: Final = 24 * 3600.0
-"""This long without a successful stage means that the rollout is looping."""
+"""The simulation ends if no stage succeeds for this long, because the rollout is then assumed to be in a loop."""
 PRELUDE_SECONDS: Final = 60.0
 """The simulated cluster starts this long before the time given with `--start`."""
 FUTILE_OPENINGS: Final = 3
-"""How many maintenance windows a node may wait for while no stage succeeds on any node."""
+"""The simulation stops waiting for a node after this many maintenance windows in which no stage succeeded.
+
+A successful stage on any node resets the count.
+"""
 _HELD_BY_PODS: Final = (Code.NODES_BUSY, Code.PROTECTED_PODS, Code.DRAIN_BLOCKED, Code.DRAIN_TIMEOUT)
 BOOT_SECONDS: Final = 90.0
 SETTLE_SECONDS: Final = 5.0
-"""Time for workload pods to start before the operator does, because budgets do not protect pending pods."""
+"""How long workload pods get to start before the operator starts.
+
+The delay is needed because PodDisruptionBudgets do not protect pending pods.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,13 +78,13 @@ class Request:
     durations: Durations = field(default_factory=Durations)
     pods: MadePods = field(default_factory=MadePods)
     later: Sequence[Later] = ()
-    """The manifests of `--then`, the earliest first."""
+    """The manifests that `--then` applies during the simulation, the earliest first."""
     within: float | None = None
     """The time limit, in virtual seconds."""
     statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """The status of each NodeWright in the real cluster, so that the simulation continues from the same batches.
+    """The status of each NodeWright in the real cluster, so that the simulation continues with the current batches.
 
-    A rollout that was stopped there stays stopped.
+    A rollout that is stopped in the real cluster also stays stopped in the simulation.
     """
     start: float | None = None
     """When the rollout starts, in seconds since the epoch."""
@@ -96,22 +102,22 @@ class Listener(Protocol):
     """Receives a simulation's events as they happen. Times are virtual seconds."""
 
     def began(self, timeline: Timeline) -> None:
-        """The rollout starts."""
+        """Called when the rollout starts."""
 
     def batch(self, batch: Batch) -> None:
-        """A batch begins."""
+        """Called when a batch begins."""
 
     def said(self, at: float, cr: str, node: str, saying: Saying) -> None:
-        """A node's Status or Reason changed."""
+        """Called when a node's status or reason changes."""
 
     def ended(self, at: float, span: Span) -> None:
-        """An attempt at a stage ended."""
+        """Called when an attempt at a stage ends."""
 
     def applied(self, at: float, file: str) -> None:
-        """The manifests of a `--then` were applied."""
+        """Called after the manifests of a `--then` option have been applied."""
 
     def looked(self, at: float) -> None:
-        """Virtual time has advanced to `at`. Called every `LOOK_SECONDS`."""
+        """Called every `LOOK_SECONDS` with the current virtual time, `at`."""
 
 
 def play(request: Request, listener: Listener) -> Played:
@@ -144,7 +150,7 @@ def play(request: Request, listener: Listener) -> Played:
 
 
 def _is_cordoned(cr: str, outcome: NodeOutcome) -> bool:
-    """Whether the NodeWright will have the node cordoned once the planned patch is applied."""
+    """Whether this NodeWright keeps the node cordoned after the planned Node patch is applied."""
     key, plan = keys.cordon_key(cr), outcome.plan
     is_written = plan.patch is not None and key in plan.patch.annotations
     return (plan.patch.annotations if plan.patch and is_written else plan.node.metadata.annotations).get(key) == "true"
@@ -290,9 +296,10 @@ class _Simulation:
             listener.said(now, cr, node, saying)
 
     def _note_opening(self, cr: str, node: str, until: float | None) -> None:
-        """Record when the node's next maintenance window opens, so that the simulation waits for it.
+        """Record when the node's next maintenance window opens, so that the simulation waits for that window.
 
-        Stop recording after `FUTILE_OPENINGS` windows in which no stage succeeded, so that the simulation ends.
+        After `FUTILE_OPENINGS` windows in which no stage succeeded, further windows are ignored. Otherwise the
+        simulation would never end.
         """
         if until is None:
             self._openings.pop((cr, node), None)
@@ -356,9 +363,10 @@ class _Simulation:
                 return Ending.TIME
 
     def _awaited(self) -> Iterator[float]:
-        """Yield the times at which waiting nodes may be able to continue.
+        """Yield the future times at which a waiting node might be able to continue.
 
-        These are the times when maintenance windows open and, if a pod blocks any node, the times when pods end.
+        These are the times at which maintenance windows open. If a pod blocks any node, they also include the times at
+        which workload pods end.
         """
         yield from self._openings.values()
         tracks = (track for each in self._timeline.tracks.values() for track in each.values())
@@ -366,9 +374,9 @@ class _Simulation:
             yield from self._request.pods.ends.values()
 
     def _skip_to(self, opening: float) -> None:
-        """Advance the clock to shortly before `opening`, if nothing can happen until then.
+        """Advance the clock to shortly before the time `opening`, if nothing can happen until then.
 
-        Otherwise, running the idle timers would take several real seconds for each simulated day.
+        Without this jump, periodic timers would cost several real seconds for each simulated day.
         """
         now, request = self._now(), self._request
         coming = (at for at in (*(each.at for each in request.later), *request.pods.ends.values()) if at > now)
@@ -380,7 +388,10 @@ class _Simulation:
             self._loop.now += target - now
 
     def _all_complete(self) -> bool:
-        """Whether every NodeWright is complete. It checks the timeline first, which is cheaper than the statuses."""
+        """Whether every NodeWright is complete.
+
+        The timeline is checked first, because reading the statuses is slower.
+        """
         names = self._nodewrights
         tracks = self._timeline.tracks
         if not all(track.complete for name in names for track in tracks.get(name, {}).values()):

@@ -1,4 +1,7 @@
-"""Estimates a simulation's remaining real time, assuming that every stage takes about as long to simulate."""
+"""Estimates how much longer a simulation will take in real time.
+
+The estimate assumes that all stages take about equally long to simulate.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -10,13 +13,13 @@ from nodewright.simulator.timeline import Span, Timeline
 
 TELLS_AFTER_SECONDS: Final = 3.0
 _PLAYED_AT_ITS_START: Final = 0.5
-"""The share of the time to simulate a stage that is spent at its start, on creating the Job and its pod."""
+"""The fraction of a stage's simulation work that is done when the stage starts: creating the Job and its pod."""
 
 
 class TimeLeft:
     """Estimates the real time left, from how many stages have finished and how many remain.
 
-    Only nodes that are in progress or waiting count as having stages left.
+    Remaining stages are counted only for nodes that are in progress or waiting.
     """
 
     def __init__(self, specs: Mapping[str, NodeWrightSpec]) -> None:
@@ -25,7 +28,7 @@ class TimeLeft:
         self._attempts = 0
 
     def ended(self, span: Span) -> None:
-        """An attempt at a stage ended."""
+        """Record that an attempt at a stage ended."""
         self._attempts += 1
         self._succeeded[span.cr, span.node] += not span.failed
 

@@ -1,7 +1,7 @@
-"""Records a simulated rollout: stages on nodes, each node's Status and Reason, and batches.
+"""Records a simulated rollout: the stages that ran, each node's status and reason over time, and the batches.
 
-The simulated kubelets report what ran, through their `Ledger`. The operator's reconciles report why a node waits. Times
-are virtual seconds since the start.
+The simulated kubelets report the containers that ran, through their `Ledger`. Each reconcile of the operator reports
+why nodes are waiting. Times are virtual seconds since the start of the rollout.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -31,7 +31,10 @@ class Span:
     start: float
     end: float | None = None
     outcome: str = ""
-    """Empty while it runs, then `succeeded` or the ledger's outcome for the container that failed."""
+    """How the attempt ended, or "" while it runs.
+
+    The value is `succeeded`, or the outcome of the container that failed, such as `failed:1`.
+    """
     containers: int = 0
     omitted: int = 0
     """How many earlier attempts of the same Job failed but have no `Span`, because their pods were deleted."""
@@ -44,7 +47,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Saying:
-    """A node's status under one NodeWright from the time `at` onwards, and the reason why the node waits, if any."""
+    """A node's status for one NodeWright, starting at the time `at`. It includes the reason if the node is waiting."""
 
     at: float
     status: str
@@ -55,7 +58,7 @@ class Saying:
 
 @dataclass(slots=True)
 class Track:
-    """The history of one node under one NodeWright."""
+    """The history of one node in the rollout of one NodeWright."""
 
     sayings: list[Saying] = field(default_factory=list)
     spans: list[Span] = field(default_factory=list)
@@ -63,11 +66,14 @@ class Track:
     compartment: str = ""
     rollout: int = 1
     cordons: list[tuple[float, float | None]] = field(default_factory=list)
-    """The start and end of each period in which the NodeWright had the node cordoned. An ongoing period has no end."""
+    """The (start, end) of each period in which this NodeWright kept the node cordoned.
+
+    The end is None if the node is still cordoned.
+    """
 
     @property
     def last(self) -> Saying:
-        """The node's latest Status and Reason."""
+        """The node's latest status and reason."""
         return self.sayings[-1] if self.sayings else Saying(0.0, "unknown")
 
     @property
@@ -85,14 +91,14 @@ class Hold:
     start: float
     end: float | None = None
     pods: set[str] = field(default_factory=set)
-    """The pods whose eviction was rejected and that are still there."""
+    """The pods whose eviction the budget rejected, and that have not left the node yet."""
     refused: int = 0
     """The total number of pods whose eviction was rejected."""
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """A batch of a compartment. `at` is when its first node was selected."""
+    """One batch of nodes in a compartment. `at` is when the batch's first node was selected."""
 
     at: float
     cr: str
@@ -105,21 +111,24 @@ class Timeline:
     """Records a rollout. `now` returns virtual seconds since the start; `changed_at` is the time of the last change."""
 
     def __init__(self, now: Callable[[], float], *, epoch: float) -> None:
-        """`epoch` is the Unix time at which the rollout starts. It is subtracted from the times of ledger entries."""
+        """Create a timeline for a rollout that starts at the Unix time `epoch`.
+
+        The Unix times of the kubelets' events are converted to seconds since `epoch`.
+        """
         self._now = now
         self._epoch = epoch
         self._pods: dict[str, Span] = {}
         self.tracks: dict[str, dict[str, Track]] = {}
         """The history of each node, by NodeWright name and then by node name."""
         self.compartments: dict[str, dict[str, tuple[int, int]]] = {}
-        """The numbers of matched and of complete nodes, by NodeWright and compartment.
+        """How many nodes each compartment has, and how many of them are complete, by NodeWright and compartment.
 
-        They are read from the status whenever a batch begins.
+        The numbers are read from the NodeWright's status whenever a batch begins.
         """
         self.batches: list[Batch] = []
         self.holds: list[Hold] = []
         self.edits: list[tuple[float, str]] = []
-        """The time and file of each `--then`."""
+        """The time and the file of each `--then` option."""
         self.changed_at = 0.0
         self.succeeded_at = 0.0
         """When a stage last succeeded."""
@@ -185,15 +194,15 @@ class Timeline:
     # --- reports from the operator ---------------------------------------------------------------------------------
 
     def track(self, cr: str, node: str) -> Track:
-        """Return the node's `Track` under the NodeWright `cr`, creating it if necessary."""
+        """Return the node's history for the NodeWright named `cr`, creating an empty `Track` if necessary."""
         tracks = self.tracks.setdefault(cr, {})
         return tracks.get(node) or tracks.setdefault(node, Track())
 
     def said(self, cr: str, node: str, *, status: str, code: str, text: str, release: str) -> Saying | None:
         """Record a node's status and reason.
 
-        If the status or the reason code changed, return the new `Saying`. Otherwise update the text of the latest
-        `Saying` and return None.
+        If the status or the reason code changed, add a `Saying` to the node's history and return it. Otherwise only
+        update the text of the latest `Saying`, and return None.
         """
         track = self.track(cr, node)
         last = track.sayings[-1] if track.sayings else None
@@ -209,7 +218,7 @@ class Timeline:
         return saying
 
     def picked(self, cr: str, node: str, *, compartment: str, batch: int, rollout: int = 1) -> Batch | None:
-        """Record that the node joined a batch. Returns the batch if it is new."""
+        """Record that the node was selected for a batch. Return the `Batch` if the node is the first in it."""
         track = self.track(cr, node)
         if (track.batch, track.compartment, track.rollout) == (batch, compartment, rollout):
             return None
@@ -222,7 +231,7 @@ class Timeline:
         return new
 
     def cordoned(self, cr: str, node: str, *, is_cordoned: bool) -> None:
-        """Record whether the NodeWright now has the node cordoned."""
+        """Record whether this NodeWright currently keeps the node cordoned."""
         cordons = self.track(cr, node).cordons
         is_open = bool(cordons) and cordons[-1][1] is None
         if is_cordoned and not is_open:
@@ -250,7 +259,7 @@ class Timeline:
         one.pods.add(pod)
 
     def let_go(self, pod: str) -> None:
-        """Record that the pod was evicted or is gone."""
+        """Record that the pod no longer blocks a drain, because it was evicted or is gone."""
         for one in self.holds:
             if one.end is None and pod in one.pods:
                 one.pods.discard(pod)
@@ -276,7 +285,7 @@ class Timeline:
 class TimelineLedger(Ledger):
     """A `Ledger` that forwards the kubelets' events to a timeline instead of storing them.
 
-    `ended` is called with each attempt that finishes.
+    The callback `ended` is called whenever an attempt at a stage finishes.
     """
 
     def __init__(self, timeline: Timeline, ended: Callable[[Span], None]) -> None:
@@ -285,7 +294,7 @@ class TimelineLedger(Ledger):
         self._ended = ended
 
     def record(self, entry: Entry) -> None:
-        """Pass the entry to the timeline, and call `ended` if the entry finishes an attempt."""
+        """Pass a kubelet's event to the timeline. If the event finishes an attempt at a stage, also call `ended`."""
         span = self._timeline.ran(entry)
         if span is not None:
             self._ended(span)

@@ -11,7 +11,10 @@ _STAGES: Final = (*STAGES, PULL)
 
 
 def unused_rule_note(text: str) -> str:
-    """Return the note for the valid rule `text`. If the rule's stage does not exist, the note lists the stages."""
+    """Return the note that tells the user that the `--fail` rule `text` matched nothing.
+
+    `text` must be a valid rule. If the rule names a stage that does not exist, the note lists the existing stages.
+    """
     stage = None if parse_health_rule(text) else parse_rule(text).stage
     if stage is None or _matches_a_stage(stage):
         return f"--fail {text} matched nothing; check the names in the rule"

@@ -1,8 +1,8 @@
 """The report: one self-contained HTML page that draws a simulated or real rollout.
 
-The template, style sheet and script are files in this package. The rollout is embedded as JSON, with packages and
-reasons as indexes into tables, so a thousand nodes take about a megabyte. `nodewright simulate --report` and
-`kubectl nodewright report` use it.
+`nodewright simulate --report` and `kubectl nodewright report` write this page. The template, style sheet and script are
+files in this package. The rollout is embedded in the page as JSON. Each package and reason is stored once and referred
+to by index, so a thousand nodes take only about a megabyte.
 """
 
 import html
@@ -18,7 +18,7 @@ from nodewright.simulator.unused_rules import unused_rule_note
 
 FORMAT: Final = 1
 LOOK_AGAIN_SECONDS: Final = 2.0
-"""How often a live page polls for its data."""
+"""How often a self-updating report page polls for new data."""
 
 
 def render(outcome: Outcome, timeline: Timeline, *, title: str, began: str = "", seen: str = "") -> str:
@@ -153,8 +153,9 @@ def _node(
 ) -> list[Any]:
     """Return the list that describes a node to `page.js`.
 
-    It has the node's name, batch, compartment, attempts and status changes. If any attempt has a `Span.omitted` count,
-    a last item maps the index of each such attempt to its count.
+    The list has the node's name, batch, compartment, attempts and status changes. Some failed attempts cannot be drawn
+    because their pods were deleted (`Span.omitted`). If there are any, the list has one more item. That item maps the
+    index of an attempt to the number of attempts that are missing before it.
     """
     spans = [
         [
