@@ -1,8 +1,8 @@
 """The execution ledger: a record of what ran on the simulated nodes, independent of the cluster's objects.
 
 Fault tests use the ledger to check that no stage ran twice or was skipped. The kubelets add an entry when a container
-starts and when it ends. With a path, each entry is also appended as a JSON line in one `write`, so a killed simulator
-loses nothing.
+starts and when it ends. If the ledger has a file, each entry is also appended to the file as one JSON line, in a single
+`write` call. Killing the simulator therefore loses no entries.
 """
 
 import os
@@ -15,7 +15,7 @@ import msgspec
 
 
 class Event(StrEnum):
-    """What the ledger records."""
+    """The type of event that a ledger entry records."""
 
     START = "start"
     END = "end"

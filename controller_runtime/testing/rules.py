@@ -14,16 +14,16 @@ import msgspec
 
 
 class Kind(StrEnum):
-    """What happens to the container, or to its whole pod."""
+    """The type of a rule's outcome: what happens to the container, or to its whole pod."""
 
     SUCCEED = "succeed"
-    """The container exits 0 after `seconds`. The container of a reboot interrupt first reboots its node."""
+    """The container exits with 0 after `seconds`. If it runs a reboot interrupt, it first reboots its node."""
     FAIL = "fail"
-    """Exit code `exit_code`, reason Error, after `seconds`."""
+    """The container exits with `exit_code` and the reason Error after `seconds`."""
     HANG = "hang"
-    """Runs until it is killed, or until a test lets it end."""
+    """The container runs until it is killed, or until a test calls `let_end`."""
     OOM = "oom"
-    """Exit code 137, reason OOMKilled, after `seconds`."""
+    """The container exits with 137 and the reason OOMKilled after `seconds`."""
     STATUS_UNKNOWN = "status_unknown"
     """Exit code 137, reason ContainerStatusUnknown: the runtime lost the container."""
     EVICT = "evict"
@@ -39,17 +39,20 @@ class Kind(StrEnum):
     PULL_FAILURE = "pull_failure"
     """The image pull fails for `seconds` after the kubelet accepts the pod, or forever if `seconds` is unset."""
     CONFIG_ERROR = "config_error"
-    """Waits with CreateContainerConfigError, for as long as the rule matches."""
+    """The container waits with the reason CreateContainerConfigError for as long as the rule matches."""
     REFUSE_ADMISSION = "refuse_admission"
     """The kubelet rejects the pod: phase Failed with `reason` (default OutOfcpu) and no container statuses."""
     NEVER_ACK = "never_ack"
-    """The kubelet never acknowledges the pod: no status at all."""
+    """The kubelet never acknowledges the pod, and writes no status for it."""
 
 
 POD_KINDS = frozenset({Kind.REFUSE_ADMISSION, Kind.NEVER_ACK})
 FIRST_CONTAINER_KINDS = frozenset({Kind.PULL_FAILURE, Kind.CONFIG_ERROR})
 REBOOT_KINDS = frozenset({Kind.SLOW_SHUTDOWN, Kind.NEVER_BOOT, Kind.SKIP_REBOOT})
-"""The outcomes that say how a host responds to a reboot request. They apply only to a container that requests one."""
+"""The outcomes that describe how a host responds to a reboot request.
+
+They apply only to a container that requests a reboot.
+"""
 SLOW_SHUTDOWN_SECONDS = 30.0
 MATCH_KEYS = ("cr", "package", "version", "stage", "node", "job", "pod", "container", "attempt")
 
@@ -77,7 +80,10 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What a container does. If `seconds` is None, the default step time applies; a PULL_FAILURE then never ends."""
+    """What a simulated container does, and after how many seconds.
+
+    If `seconds` is None, the container runs for the default time. A PULL_FAILURE without `seconds` never ends.
+    """
 
     kind: Kind = Kind.SUCCEED
     seconds: float | None = None
@@ -95,15 +101,16 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """An outcome and the steps that it applies to.
+    """A rule that gives an `Outcome` to the simulated containers that match its patterns.
 
-    A pattern is an exact string, or a regular expression (full match) if it begins with `~`. Without `container`, the
-    rule applies to the work container: `<package>-<stage>`, `interrupt`, or, in any other pod, the first container.
-    There are two exceptions: `succeed` applies to every container, and pull failures and config errors apply to the
-    pod's first container.
+    A pattern is an exact string, or a regular expression (full match) if it begins with `~`.
 
-    `times` limits how often the rule applies. `probability` is drawn once per (seed, job, container, attempt), so the
-    result does not depend on the order of events.
+    A rule without `container` applies to the container that does the stage's work: `<package>-<stage>` or `interrupt`.
+    In a pod that runs no stage, it applies to the first container. There are two exceptions: `succeed` applies to every
+    container, and pull failures and config errors apply to the pod's first container.
+
+    `times` limits how often the rule applies. `probability` is the chance that the rule applies. The random choice
+    depends only on the seed, Job, container and attempt, not on the order of events.
     """
 
     outcome: Outcome
@@ -231,7 +238,10 @@ def parse_rule(text: str) -> Rule:
 
 
 def _split(text: str) -> tuple[str, str]:
-    """Split at the colon before the outcome's name: a pattern or a message may contain colons too."""
+    """Split a rule into its patterns and its outcome.
+
+    The separator is the colon before the outcome's name, because a pattern or a message may also contain colons.
+    """
     found = re.search(rf":(?=(?:{'|'.join(Kind)})(?:[=,]|$))", text)
     at = text.rfind(":") if found is None else found.start()
     return (text, "") if at < 0 else (text[:at], text[at + 1 :])
@@ -263,7 +273,7 @@ def _outcome(head: str, options: dict[str, str]) -> Outcome:
         case Kind.REFUSE_ADMISSION:
             reason = value or reason or "OutOfcpu"
         case Kind.SLOW_SHUTDOWN | Kind.NEVER_BOOT:
-            shutdown = _number("the seconds of the shutdown", value) if value else shutdown
+            shutdown = _number("the shutdown duration", value) if value else shutdown
         case _:
             seconds = _number("seconds", value) if value else seconds
     stubborn = options.pop("stubborn", "false").lower() == "true"

@@ -1,8 +1,8 @@
 """A deterministic event loop with virtual time, and its clock.
 
-When nothing is ready, time jumps to the next timer, so waiting costs nothing. Tasks and futures hash by a sequence
-number instead of their address, so asyncio and anyio iterate their sets in the same order in every run. Threads and
-sockets are not supported.
+When no callback is ready, time jumps to the next timer, so waiting takes no real time. Tasks and futures are hashed by
+a sequence number instead of their memory address. As a result, asyncio and anyio iterate over sets of tasks in the same
+order in every run. Threads and sockets are not supported.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from typing import Any, Final, TypeVar
 EPOCH: Final = 1_800_000_000.0
 """Unix time at which each simulation begins."""
 SPIN_LIMIT: Final = 200_000
-"""The number of loop iterations without time advancing after which `LivelockError` is raised."""
+"""`LivelockError` is raised if the loop runs this many iterations without time advancing."""
 FEW_TIMERS: Final = 100
 """Cancelled timers are purged only if there are more timers than this."""
 T = TypeVar("T")
@@ -29,7 +29,7 @@ class LivelockError(Exception):
 
 
 class NumberedTask(asyncio.Task[Any]):
-    """A task that hashes by its sequence number."""
+    """A task whose hash is its sequence number, so that sets of tasks have the same order in every run."""
 
     def __init__(self, coro: Coroutine[Any, Any, Any], *, number: int, **options: Any) -> None:
         self.number = number
@@ -40,7 +40,7 @@ class NumberedTask(asyncio.Task[Any]):
 
 
 class NumberedFuture(asyncio.Future[Any]):
-    """A future that hashes by its sequence number."""
+    """A future whose hash is its sequence number, so that sets of futures have the same order in every run."""
 
     def __init__(self, *, number: int, loop: asyncio.AbstractEventLoop) -> None:
         self.number = number
@@ -85,7 +85,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             self._next_timer()
         self._turns += 1
         if self._turns > self.spin_limit:
-            raise LivelockError(f"{self.spin_limit} turns of the loop at {self.now:.3f} s")
+            raise LivelockError(f"time is stuck at {self.now:.3f} s after {self.spin_limit} loop iterations")
         if not ready and timers and timers[0][0] > self.now:
             self._turns, self.now = 0, timers[0][0]
         elif not ready and not timers and not self._stopping:
@@ -101,16 +101,17 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return timer
 
     def _drop_cancelled(self) -> None:
-        """Purge cancelled timers.
+        """Remove cancelled timers from the heap.
 
-        Most timers are deadlines that never fire, and hundreds of thousands would accumulate.
+        Most timers are deadlines that are cancelled before they fire. Without this cleanup, hundreds of thousands of
+        them would accumulate.
         """
         self._timers = [each for each in self._timers if not each[2].cancelled()]
         heapq.heapify(self._timers)
         self._timer_cancelled_count = 0
 
     def _run_ready(self, count: int) -> None:
-        """Run `count` handles, in order."""
+        """Run the next `count` ready callbacks, in order."""
         ready = self._ready
         for _ in range(count):
             handle = ready.popleft()
@@ -132,12 +133,12 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._timers.clear()
 
     def create_future(self) -> asyncio.Future[Any]:
-        """A numbered future."""
+        """Create a `NumberedFuture`, whose hash is the same in every run."""
         return NumberedFuture(number=next(self._numbers), loop=self)
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:  # type: ignore[override]
         """Raise RuntimeError: threads are not supported in virtual time."""
-        raise RuntimeError("the simulation runs no threads")
+        raise RuntimeError("threads are not supported in virtual time")
 
     def _task(self, loop: asyncio.AbstractEventLoop, coro: Any, **options: Any) -> NumberedTask:
         return NumberedTask(coro, number=next(self._numbers), loop=loop, **options)
@@ -158,7 +159,7 @@ class VirtualClock:
         self.offset = 0.0
 
     def monotonic(self) -> float:
-        """Loop time."""
+        """Return the event loop's virtual time, in seconds."""
         return self._loop.time()
 
     def boottime(self) -> float:
@@ -166,7 +167,7 @@ class VirtualClock:
         return self._loop.time()
 
     def now(self) -> datetime:
-        """The time of day as this process sees it."""
+        """Return the virtual wall-clock time, including this clock's `offset`."""
         return _moment(EPOCH + self._loop.time() + self.offset)
 
     async def sleep(self, seconds: float) -> None:

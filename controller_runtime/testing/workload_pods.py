@@ -1,7 +1,7 @@
-"""Workload objects for drain tests, bound to simulated nodes without a scheduler.
+"""Workload objects for drain tests. Their pods are bound to simulated nodes without a scheduler.
 
-Deployments, ReplicaSets and bare pods name the node in their pod spec. A DaemonSet's controller uses node affinity
-instead, so `create_daemon_set` binds the pod itself.
+Deployments, ReplicaSets and bare pods set `nodeName` in their pod spec. The DaemonSet controller uses node affinity
+instead, which needs a scheduler. So `create_daemon_set` binds the DaemonSet's pod to the node.
 """
 
 import asyncio

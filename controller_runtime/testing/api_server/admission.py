@@ -15,10 +15,9 @@ _IMMORTAL = ("default", "kube-system", "kube-public")
 
 
 def check_namespace(core: Core, route: Route, metadata: Mapping[str, Any]) -> None:
-    """Check that the namespaces of body and path agree, and that the namespace exists and is not terminating.
+    """Check that the request's body and path name the same namespace, and that it exists and is not terminating.
 
-    Raises:
-        RefusalError: 400, 403, 404.
+    Raises `RefusalError` with 400, 403 or 404.
     """
     if not route.kind.resource.namespaced:
         return
@@ -38,10 +37,9 @@ def check_namespace(core: Core, route: Route, metadata: Mapping[str, Any]) -> No
 
 
 def check_service_account(core: Core, route: Route, item: Object) -> None:
-    """Check that a pod's service account exists. `default` is assumed to, since no controller creates it here.
+    """Check that a pod's service account exists. Raises `RefusalError` with 403.
 
-    Raises:
-        RefusalError: 403.
+    The account `default` is always accepted, because this server has no controller that creates it.
     """
     if route.kind.shelf != ("", "pods"):
         return

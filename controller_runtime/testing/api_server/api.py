@@ -53,11 +53,11 @@ NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 
 
 class ApiServer:
-    """A Kubernetes API server in this process.
+    """A Kubernetes API server that runs in the current process.
 
-    `rng` generates UIDs, names and tokens, so the same seed gives the same run. `allows` takes the spec of an access
-    review and decides the result. Other requests are not checked for authorization. The hooks `before` and `after` can
-    inject a `Fault` into each request. Watches call only `before`.
+    `rng` generates UIDs, names and tokens, so the same seed gives the same run. `allows` receives the spec of an access
+    review, as sent by `kubectl auth can-i`, and decides the result. Other requests are not checked for authorization.
+    The hooks `before` and `after` can inject a `Fault` into each request. For a watch, only `before` is called.
     """
 
     def __init__(
@@ -96,7 +96,10 @@ class ApiServer:
     # --- requests ---------------------------------------------------------------------------------------------------
 
     def handle(self, request: ApiRequest) -> ApiResponse:
-        """Handle a request other than a watch. A rejection is returned as a response."""
+        """Handle any request except a watch.
+
+        If the request is rejected, return the error response instead of raising.
+        """
         try:
             answer = discovery.answer(self._core.registry, request)
             if answer is not None:
@@ -138,7 +141,10 @@ class ApiServer:
         return answer
 
     async def _reviewed(self, request: ApiRequest) -> ApiResponse:
-        """Call `handle`. Whenever it needs a webhook's response, call that webhook and handle the request again."""
+        """Handle the request, calling admission webhooks as needed.
+
+        Whenever `handle` needs a webhook's response, call that webhook and then call `handle` again.
+        """
         shelves = [self._core.store.shelf(each) for each in (MUTATING, VALIDATING)]
         if request.method == "GET" or not any(shelf.objects for shelf in shelves):
             return self.handle(request)
@@ -208,12 +214,12 @@ class ApiServer:
         self._core.store.forget(None if resource is None else (resource.group, resource.plural))
 
     def cut_watches(self, *, cleanly: bool = False) -> None:
-        """End every open watch with a broken connection, or normally if `cleanly` is set."""
+        """Break the connection of every open watch. With `cleanly`, end each watch normally instead."""
         for watch in tuple(self._watches):
             watch.cut(cleanly=cleanly)
 
     def freeze_watches(self, *, frozen: bool = True) -> None:
-        """Make all watches, including new ones, send nothing until they are unfrozen."""
+        """Freeze or unfreeze all watches, including those opened later. A frozen watch sends nothing."""
         self._frozen = frozen
         for watch in tuple(self._watches):
             watch.freeze(frozen=frozen)
@@ -302,10 +308,10 @@ class ApiServer:
 
 
 async def _suffered(fault: Fault) -> ApiResponse | None:
-    """Apply an injected fault. Return the response to send instead, or None to let the request continue.
+    """Apply an injected fault to a request.
 
-    Raises:
-        AnswerLostError: the fault drops the response.
+    Return the response that replaces the normal response, or None to let the request continue. Raises `AnswerLostError`
+    if the fault drops the response.
     """
     if fault.delay:
         await asyncio.sleep(fault.delay)

@@ -67,10 +67,9 @@ def decoded(body: bytes) -> Any:
 
 
 def decoded_object(kind: ResourceType, request: ApiRequest) -> Object:
-    """Decode the object of a POST or PUT. It must have the kind and version that the path serves.
+    """Decode the object in the body of a POST or PUT.
 
-    Raises:
-        RefusalError: 400.
+    Raises `RefusalError` with 400 if the body is invalid, or if its kind or version does not match the request's path.
     """
     if not request.body:
         raise unsupported_media_type((*_MEDIA_TYPES[:2], protobuf.MEDIA_TYPE))
@@ -120,10 +119,10 @@ def decoded_patch(kind: ResourceType, request: ApiRequest, patch_type: str | Non
 
 
 def check_unknown_fields(kind: ResourceType, item: Object, request: ApiRequest) -> tuple[str, ...]:
-    """Check a custom resource for unknown fields as `fieldValidation` requests, and return the warnings.
+    """Check a custom resource for unknown fields, and return the warnings.
 
-    Raises:
-        RefusalError: 400 (422 for a patch) with `Strict`.
+    The request's `fieldValidation` option decides how unknown fields are treated. With `Strict`, they raise
+    `RefusalError` with 400, or with 422 for a patch.
     """
     level = request.query.get("fieldValidation", "Warn")
     if level == "Ignore" or not isinstance(kind.strategy, CustomStrategy):

@@ -1,7 +1,7 @@
 """`EmbeddedClient`: an API client that calls the embedded server directly, for an operator in virtual time.
 
-Only the code that sends a request is replaced. Retries, deadlines, errors and the check that blocks writes after the
-loss of leadership are those of the real client.
+It differs from the real client only in how a request is sent. Both clients share the code for retries, deadlines and
+errors, and the check that blocks writes after leadership is lost.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 class EmbeddedClient(Client):
-    """Sends requests to an in-process `ApiServer` as one user. Each request yields to other tasks twice."""
+    """Sends requests to an in-process `ApiServer` as one user.
+
+    Each request yields to the event loop twice, so that other tasks can run.
+    """
 
     def __init__(
         self,
@@ -116,10 +119,9 @@ class EmbeddedStream(Stream):
         self._path = path
 
     async def chunk(self) -> bytes:
-        """The next bytes; empty at the end.
+        """Return the next bytes of the watch, or empty bytes once the watch has ended.
 
-        Raises:
-            TransportError: the watch was cut.
+        Raises `TransportError` if the server broke the connection.
         """
         try:
             return await self._watch.chunk()

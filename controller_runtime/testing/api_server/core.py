@@ -22,10 +22,10 @@ _LONGEST_GENERATED = 63
 
 
 class Reviewer(Protocol):
-    """The interface that passes one request through the admission webhooks. `webhooks.Reviews` implements it."""
+    """The interface for calling the admission webhooks of one request. `webhooks.Reviews` implements it."""
 
     def mutated(self, route: Route, item: Object, old: Stored | None, *, dry: bool) -> Object:
-        """Return the object after the mutating webhooks."""
+        """Return the object as changed by the mutating webhooks."""
 
     def validate(self, route: Route, item: Object | None, old: Stored | None, *, dry: bool) -> None:
         """Call the validating webhooks."""
@@ -45,14 +45,14 @@ class Core:
         self.reviews: Reviewer | None = None
         """The webhook reviews of the current request. If None, no webhook is called."""
         self.allows = allows
-        """Decides a SubjectAccessReview from its spec."""
+        """The function that decides whether a SubjectAccessReview is allowed, given the review's spec."""
 
     def moment(self, user: User) -> Moment:
-        """Return the `Moment` of a write that this user makes now: its time, random generator and user."""
+        """Return the context for a write by this user: the current time, the random generator and the user."""
         return Moment(self.clock.now(), self.rng, user)
 
     def new_uid(self) -> str:
-        """Return a UUID from the server's random generator, so that a seed reproduces it."""
+        """Return a new UUID. It comes from the server's random generator, so the same seed gives the same UUIDs."""
         return str(uuid.UUID(int=self.rng.getrandbits(128), version=4))
 
     def generated_name(self, prefix: str) -> str:
@@ -94,7 +94,7 @@ def encoded(kind: ResourceType, stored: Stored) -> bytes:
 
 
 def encoded_item(kind: ResourceType, stored: Stored) -> bytes:
-    """Encode a stored object as a list item. Only custom resources keep their kind and apiVersion."""
+    """Encode a stored object as an item of a list. Only custom resources include `kind` and `apiVersion`."""
     if kind.custom is not None:
         return encoded(kind, stored)
     if kind.resource.group == "events.k8s.io":

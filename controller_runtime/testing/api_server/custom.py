@@ -33,7 +33,10 @@ class CustomResources:
         deletions.special[CRD_SHELF] = self.terminate
 
     def written(self, kind: ResourceType, stored: Stored) -> None:
-        """Serve a CRD's versions and update its status, unless it is being deleted."""
+        """Handle a write of a CRD: start serving its versions and update its status.
+
+        Ignore a CRD that is being deleted.
+        """
         spec = stored.fields["spec"]
         if stored.fields["metadata"].get("deletionTimestamp"):
             return
@@ -50,7 +53,7 @@ class CustomResources:
             self._core.store.put(kind.shelf, metadata["name"], {**stored.fields, "status": status})
 
     def terminate(self, kind: ResourceType, stored: Stored, options: DeleteOptions) -> Deleted:
-        """Mark a CRD for deletion, delete its objects, and remove it once none is left."""
+        """Mark a CRD for deletion and delete its custom resources. Remove the CRD once they are all gone."""
         if options.dry_run:
             return Deleted(stored, gone=False)
         spec, now = stored.fields["spec"], stamp(self._core.clock.now())

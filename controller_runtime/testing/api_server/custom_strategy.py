@@ -64,19 +64,22 @@ class CustomStrategy(Strategy):
     def of_apply(self) -> Strategy:
         """Return a copy of this strategy for server-side apply.
 
-        The copy keeps nulls, so that validation rejects them.
+        The copy does not drop null values, so validation sees and rejects them.
         """
         strategy = copy(self)
         strategy._keep_nulls = True
         return strategy
 
     def default(self, item: Object) -> None:
-        """Drop the status, prune, and set defaults."""
+        """Prepare a new object: drop its status and unknown fields, and set defaults."""
         super().default(item)
         self._shape(item)
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prune the object and set defaults. Restore from `old` the fields that this kind of write may not change."""
+        """Prepare an update: drop unknown fields and set defaults.
+
+        Fields that a write to this subresource may not change are restored from `old`.
+        """
         if subresource == "status":
             self._shape(item)
         super().prepare_update(item, old, subresource)
@@ -88,7 +91,7 @@ class CustomStrategy(Strategy):
     def spec_changed(self, item: Object, old: Object) -> bool:
         """Whether the update increases `metadata.generation`.
 
-        Without a status subresource, a status change does too.
+        If the kind has no status subresource, a status change also increases the generation.
         """
         if super().spec_changed(item, old):
             return True

@@ -60,7 +60,7 @@ class Deletions:
     def __init__(self, core: Core) -> None:
         self._core = core
         self.special: dict[tuple[str, str], Special] = {}
-        """The handlers that start the deletion of kinds with special rules, by API group and plural."""
+        """The functions that start the deletion of kinds with special rules, such as CRDs, by API group and plural."""
         self.observers: list[Removed] = []
         """Called with the kind, key and last version of each removed object."""
 
@@ -124,8 +124,8 @@ class Deletions:
     def _grace(self, kind: ResourceType, item: Object, metadata: Object, options: DeleteOptions) -> tuple[bool, bool]:
         """Set the deletion timestamp and the grace period in `metadata`, if the kind supports graceful deletion.
 
-        Return two flags: whether this request starts or shortens a graceful deletion, and whether a deletion that is
-        already in progress continues unchanged.
+        Return two booleans. The first is True if this request starts a graceful deletion or shortens its grace period.
+        The second is True if a deletion was already in progress and this request does not change it.
         """
         asked = options.grace_period_seconds
         if metadata.get("deletionTimestamp"):
@@ -246,7 +246,10 @@ def _check_preconditions(kind: ResourceType, stored: Stored, options: DeleteOpti
 
 
 def _finalizers(kind: ResourceType, metadata: Object, options: DeleteOptions) -> list[str]:
-    """Return the finalizers after this delete request, including those that instruct the garbage collector."""
+    """Return the finalizers that the object has after this delete request.
+
+    They include the finalizer that tells the garbage collector how to treat the object's dependents.
+    """
     present = list(metadata.get("finalizers") or ())
     policy = options.propagation_policy
     if options.orphan_dependents is not None:

@@ -32,10 +32,9 @@ _HEALTH = ("healthz", "readyz", "livez")
 
 
 def answer(registry: Registry, request: ApiRequest) -> ApiResponse | None:
-    """Return the response for a non-resource path, or None if the path names a resource.
+    """Return the response for a discovery, health or version path. Return None if the path names a resource.
 
-    Raises:
-        RefusalError: 404, 405.
+    Raises `RefusalError` with 404 or 405.
     """
     parts = request.path.strip("/").split("/")
     found: Any = None

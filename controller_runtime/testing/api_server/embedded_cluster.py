@@ -1,6 +1,6 @@
-"""The embedded API server as a test `Cluster`, in its own thread and with a kubeconfig.
+"""A test `Cluster` that runs the embedded API server in its own thread and provides a kubeconfig.
 
-Tests written for a real control plane can also run against it.
+Tests written for a real control plane can also run against this cluster.
 """
 
 from __future__ import annotations

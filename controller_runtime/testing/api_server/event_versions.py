@@ -23,7 +23,7 @@ ALWAYS: Object = {
     "reportingComponent": "",
     "reportingInstance": "",
 }
-"""The fields that Kubernetes' encoder always writes."""
+"""The Event fields that a real API server always includes, even if they are empty."""
 
 
 def to_core(item: Object) -> Object:

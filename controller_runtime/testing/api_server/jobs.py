@@ -68,7 +68,7 @@ class JobStrategy(Strategy):
             item["metadata"] = {**item["metadata"], "labels": labels}
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prepare the update as for any other kind, and set defaults in the pod template if it changed."""
+        """Apply the common update rules of `Strategy`. If the pod template changed, also set its defaults."""
         super().prepare_update(item, old, subresource)
         if not subresource and item.get("spec") != old["spec"]:
             spec = {**item["spec"]}

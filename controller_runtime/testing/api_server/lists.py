@@ -32,7 +32,7 @@ _INCONSISTENT = -1
 
 
 class _Token(msgspec.Struct, frozen=True, rename={"version": "rv"}):
-    """A continue token: the version of the list (-1 for the latest), and the last key returned."""
+    """The content of a continue token: the list's resourceVersion (-1 for the latest), and the last key returned."""
 
     version: int
     start: str
@@ -41,7 +41,7 @@ class _Token(msgspec.Struct, frozen=True, rename={"version": "rv"}):
 
 @dataclass(frozen=True, slots=True)
 class ListPage:
-    """One page: the selected objects, their version, and the continue token."""
+    """One page of a list: the selected objects, the list's resourceVersion, and the continue token."""
 
     items: Sequence[Stored]
     version: int
@@ -119,7 +119,7 @@ def check_not_ahead(core: Core, text: str) -> int:
 
 
 def _position(core: Core, route: Route, request: ApiRequest) -> tuple[int, str]:
-    """Return the version to list at, and the key after which to continue."""
+    """Return the resourceVersion at which to list, and the key of the last object on the previous page."""
     query = request.query
     asked, match, token = (
         query.get("resourceVersion", ""),

@@ -1,4 +1,4 @@
-"""Validates object metadata, and keeps the fields that only the server sets."""
+"""Validates object metadata, and prevents clients from changing the fields that only the server sets."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _LEFT_OUT_IF_EMPTY = frozenset(
 
 
 def tidy(metadata: Object) -> Object:
-    """Return a copy without empty fields, which Kubernetes' encoder omits."""
+    """Return a copy of the metadata without empty fields, because a real API server omits them."""
     return {
         name: value
         for name, value in metadata.items()
@@ -52,7 +52,7 @@ def tidy(metadata: Object) -> Object:
 
 
 def carried_over(new: Object, old: Object) -> Object:
-    """Return an update's metadata with the server-set fields restored from the old object."""
+    """Return the updated object's metadata, with the server-set fields copied from the old object."""
     metadata = dict(new)
     for name in (*_KEPT, "generation"):
         if name in old:

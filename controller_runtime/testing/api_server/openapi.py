@@ -68,7 +68,10 @@ def version_two() -> Object:
 
 
 def version_three(registry: Registry, path: str) -> Object | None:
-    """The index of documents, or the document of `api/v1` or `apis/group/version`; None if there is none."""
+    """Return the OpenAPI v3 document for a path such as `api/v1` or `apis/group/version`.
+
+    Return the index of all documents if `path` is empty, and None if no resource is served at the path.
+    """
     if not path:
         names = dict.fromkeys(_document_path(kind) for kind in registry)
         revision = registry.revision

@@ -1,6 +1,6 @@
 """Applies patches and tracks field ownership for writes.
 
-With `enabled=False`, ownership is recorded only for server-side apply. That saves time in large sets of simulations.
+With `enabled=False`, ownership is recorded only for server-side apply. That saves time when running many simulations.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class Ownership:
         *,
         subresource: str,
     ) -> Object:
-        """Return the object with the writer recorded as the owner of the fields that it changed."""
+        """Return the object with `managedFields` updated, so that the writer owns the fields that the write changed."""
         if not self._enabled:
             return item
         head = {"apiVersion": kind.resource.api_version, "kind": kind.kind}

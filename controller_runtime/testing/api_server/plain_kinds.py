@@ -34,7 +34,7 @@ _LABEL = "field label not supported: {0}"
 
 
 class _NodeStrategy(Strategy):
-    """The rules for Nodes. They have no generation, and a create may include a status."""
+    """The rules for writing Nodes. A Node has no `metadata.generation`, and may be created with a status."""
 
     unknown_field = _LABEL
 
@@ -64,7 +64,7 @@ class _NodeStrategy(Strategy):
 
 
 def _node_status(given: Object) -> Object:
-    """Return the status with the fields that Kubernetes' encoder always writes."""
+    """Return the node's status, adding the fields that a real API server includes even if they are empty."""
     status = {"daemonEndpoints": {"kubeletEndpoint": {"Port": 0}}, "nodeInfo": {}, **given}
     status["nodeInfo"] = {**_NODE_INFO, **status["nodeInfo"]}
     if "conditions" in status:
@@ -94,7 +94,7 @@ def _taint_problems(item: Object) -> list[FieldProblem]:
 
 
 class _NamespaceStrategy(Strategy):
-    """The rules for Namespaces, which set the phase and the `kubernetes` finalizer in the spec."""
+    """The rules for writing Namespaces. A new Namespace gets a phase, and the `kubernetes` finalizer in its spec."""
 
     unknown_field = _LABEL
 
@@ -173,7 +173,7 @@ def _encode_strings(item: Object) -> None:
 
 
 class _EventStrategy(Strategy):
-    """Events, which can be selected by the object that they refer to."""
+    """The rules for writing Events. A field selector can select Events by the object that they refer to."""
 
     unknown_field = _LABEL
 
@@ -192,7 +192,7 @@ class _EventStrategy(Strategy):
 
 
 class _NewEventStrategy(_EventStrategy):
-    """Events written as events.k8s.io/v1, which has more required fields."""
+    """The rules for writing Events as events.k8s.io/v1, which requires more fields than core/v1."""
 
     def validate_create(self, item: Object) -> Sequence[FieldProblem]:
         problems = list(super().validate_create(item))

@@ -54,7 +54,7 @@ class PodStrategy(Strategy):
         item["spec"] = {"enableServiceLinks": True, **defaulted_pod_spec(item.get("spec") or {})}
 
     def prepare_create(self, item: Object, moment: Moment) -> None:
-        """Set the phase to Pending, and add what admission would: service account, priority and tolerations."""
+        """Set a new pod's phase to Pending. Add the service account, priority and tolerations, as admission would."""
         spec = dict(item["spec"])
         spec.setdefault("serviceAccountName", "default")
         spec.setdefault("serviceAccount", spec["serviceAccountName"])
@@ -65,9 +65,9 @@ class PodStrategy(Strategy):
         item["status"] = {"phase": "Pending", "qosClass": quality_of_service(spec)}
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Prepare an update.
+        """Prepare a pod update.
 
-        Only a write to `status` can change the status, and that write cannot change owner references.
+        Only a write to the status subresource can change the status. Such a write cannot change the owner references.
         """
         super().prepare_update(item, old, subresource)
         if subresource == "status":
@@ -148,7 +148,7 @@ def pod_spec_problems(spec: Object, path: str) -> list[FieldProblem]:
 
 
 def quality_of_service(spec: Object) -> str:
-    """Guaranteed, Burstable or BestEffort, by requests and limits of all containers."""
+    """Return the pod's QoS class (Guaranteed, Burstable or BestEffort), based on its requests and limits."""
     containers = [*spec.get("containers", ()), *spec.get("initContainers", ())]
     resources = [container.get("resources") or {} for container in containers]
     if not any(entry.get("requests") or entry.get("limits") for entry in resources):
@@ -186,7 +186,7 @@ def _container(given: Object) -> Object:
 
 
 def _full_status(status: Object) -> Object:
-    """Return the status with the fields that Kubernetes' encoder always writes."""
+    """Return the pod's status, adding the fields that a real API server includes even if they are empty."""
     full = dict(status)
     if full.get("conditions"):
         full["conditions"] = [

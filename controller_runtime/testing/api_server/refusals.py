@@ -30,7 +30,10 @@ class FieldProblem:
 
 
 class RefusalError(Exception):
-    """Rejects a request with a `Status`, or with plain text where the real server sends no `Status`."""
+    """An exception that makes the server reject the current request.
+
+    The response is a `Status`, or plain text in the cases where the real server also sends plain text.
+    """
 
     def __init__(
         self,
@@ -111,7 +114,7 @@ def page_not_found() -> RefusalError:
 
 
 def not_found(group: str, plural: str, name: str) -> RefusalError:
-    """No such object."""
+    """Return the 404 for an object that does not exist."""
     message = f'{qualified(group, plural)} "{name}" not found'
     return RefusalError(404, "NotFound", message, details=_details(group, plural, name))
 
@@ -122,19 +125,19 @@ def no_such_resource() -> RefusalError:
 
 
 def already_exists(group: str, plural: str, name: str) -> RefusalError:
-    """The name is taken."""
+    """Return the 409 for an object whose name is already in use."""
     message = f'{qualified(group, plural)} "{name}" already exists'
     return RefusalError(409, "AlreadyExists", message, details=_details(group, plural, name))
 
 
 def conflict(group: str, word: str, name: str, why: str) -> RefusalError:
-    """Return the 409 for a failed precondition. `word` names the resource in the message: its plural or its kind."""
+    """Return the 409 for a failed precondition. `word` is the plural or kind that the message uses for the resource."""
     message = f'Operation cannot be fulfilled on {qualified(group, word)} "{name}": {why}'
     return RefusalError(409, "Conflict", message, details=_details(group, word, name))
 
 
 def invalid(group: str, kind: str, name: str, problems: Sequence[FieldProblem]) -> RefusalError:
-    """The object does not validate."""
+    """Return the 422 for an object that fails validation."""
     texts = list(dict.fromkeys(f"{problem.field}: {problem.text}" for problem in problems))
     said = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
     message = f'{qualified(group, kind)} "{name}" is invalid: {said}'
@@ -148,34 +151,34 @@ def unprocessable(message: str) -> RefusalError:
 
 
 def bad_request(message: str) -> RefusalError:
-    """The request is malformed."""
+    """Return the 400 for a malformed request."""
     return RefusalError(400, "BadRequest", message)
 
 
 def forbidden(group: str, plural: str, name: str, why: str, causes: list[dict[str, str]] | None = None) -> RefusalError:
-    """An admission check denied the request."""
+    """Return the 403 for a request that an admission check denied."""
     message = f'{qualified(group, plural)} "{name}" is forbidden: {why}'
     return RefusalError(403, "Forbidden", message, details=_details(group, plural, name, causes=causes))
 
 
 def unauthorized() -> RefusalError:
-    """The client is not authenticated."""
+    """Return the 401 for a client that is not authenticated."""
     return RefusalError(401, "Unauthorized", "Unauthorized")
 
 
 def media_type_not_handled() -> RefusalError:
-    """No resource accepts this patch type."""
+    """Return the 415 for a patch type that the server does not support for any resource."""
     return RefusalError(415, "UnsupportedMediaType", "415: Unsupported Media Type", details={})
 
 
 def method_not_allowed() -> RefusalError:
-    """The resource has no such verb."""
+    """Return the 405 for a verb that the resource does not support."""
     message = "the server does not allow this method on the requested resource"
     return RefusalError(405, "MethodNotAllowed", message, details={})
 
 
 def unsupported_media_type(accepted: Sequence[str]) -> RefusalError:
-    """This resource does not accept the patch type."""
+    """Return the 415 for a patch type that this resource does not accept."""
     message = "the body of the request was in an unknown format - accepted media types include: " + ", ".join(accepted)
     return RefusalError(415, "UnsupportedMediaType", message)
 
@@ -189,7 +192,7 @@ def expired(message: str, *, continue_: str = "") -> RefusalError:
 
 
 def too_large_version(asked: int, current: int) -> RefusalError:
-    """The requested version does not exist yet."""
+    """Return the 504 for a resourceVersion that does not exist yet."""
     details = {
         "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
         "retryAfterSeconds": 1,
@@ -201,7 +204,7 @@ def too_large_version(asked: int, current: int) -> RefusalError:
 def too_many_requests(
     message: str, *, retry_after: int = 0, causes: list[dict[str, str]] | None = None
 ) -> RefusalError:
-    """The client must retry later."""
+    """Return the 429 that tells the client to retry later."""
     details: dict[str, Any] = {}
     if causes:
         details["causes"] = causes
@@ -211,5 +214,5 @@ def too_many_requests(
 
 
 def plain_error(message: str) -> RefusalError:
-    """An internal error without a reason code."""
+    """Return a 500 error that has no reason code."""
     return RefusalError(500, "", message)

@@ -1,4 +1,4 @@
-"""The served resources: a table of built-in ones, plus those that CRDs add at run time.
+"""The resources that the server serves: a table of built-in resources, plus those that CRDs add at run time.
 
 All API versions of a resource share the same stored objects (one `Shelf`). The versions differ only in how they convert
 those objects.
@@ -41,7 +41,7 @@ def _same(item: Object) -> Object:
 
 @dataclass(frozen=True, kw_only=True)
 class ResourceType:
-    """One resource in one version."""
+    """One API version of a resource that the server serves, such as `jobs` in `batch/v1`."""
 
     resource: Resource
     strategy: Strategy
@@ -59,7 +59,7 @@ class ResourceType:
 
     @cached_property
     def json_head(self) -> bytes:
-        """The start of an object's JSON, with `kind` and `apiVersion`. The stored fields are appended to it."""
+        """The first bytes of an object's JSON, with `kind` and `apiVersion`. The object's stored fields follow them."""
         return f'{{"kind":"{self.kind}","apiVersion":"{self.resource.api_version}",'.encode()
 
     @cached_property
@@ -74,7 +74,7 @@ class ResourceType:
 
     @property
     def plural(self) -> str:
-        """The name in paths."""
+        """The resource's plural name, as used in URL paths."""
         return self.resource.plural
 
     @cached_property
@@ -84,7 +84,7 @@ class ResourceType:
 
     @property
     def list_kind(self) -> str:
-        """The kind of lists."""
+        """The `kind` of a list of these objects, such as `PodList`."""
         return self.custom.list_kind if self.custom else f"{self.resource.kind}List"
 
 
@@ -118,11 +118,11 @@ class Registry:
         self.revision += 1
 
     def find(self, group: str, version: str, plural: str) -> ResourceType | None:
-        """The resource, if it is served."""
+        """Return the resource, or None if it is not served."""
         return self._types.get((group, version, plural))
 
     def of_shelf(self, shelf: tuple[str, str]) -> ResourceType | None:
-        """Return the resource whose objects are stored under this `Shelf` key, in any served version."""
+        """Return any served version of the resource whose objects are stored under this `Shelf` key."""
         return next((kind for kind in self._types.values() if kind.shelf == shelf), None)
 
     def has_group_version(self, group: str, version: str) -> bool:

@@ -50,7 +50,7 @@ def many(route: Route, page: ListPage, accept: str, now: datetime) -> bytes:
 
 
 def event_form(kind: ResourceType, accept: str, now: Callable[[], datetime]) -> Callable[[Stored], bytes] | None:
-    """Return the encoder for a watch's objects, or None for full objects."""
+    """Return the function that encodes a watch's objects in the requested form, or None to send full objects."""
     match _form(accept):
         case "Table":
             return lambda stored: msgspec.json.encode(

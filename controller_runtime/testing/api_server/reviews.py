@@ -70,7 +70,8 @@ def _authenticated(tokens: Tokens, spec: Object) -> Object:
 def _rules(core: Core, user: User, namespace: str) -> Object:
     """Return the status of a SelfSubjectRulesReview.
 
-    It reports either all permissions or none, because `allows` can decide a request but cannot list rules.
+    The status lists either all permissions or none. The server's `allows` callback decides single requests, so the
+    actual rules are unknown.
     """
     anything = {"verb": "*", "group": "*", "resource": "*", "namespace": namespace}
     asked = {"user": user.name, "groups": list(user.groups), "resourceAttributes": anything}

@@ -11,7 +11,7 @@ from controller_runtime.testing.api_server.registry import Registry, ResourceTyp
 
 
 class Route(msgspec.Struct, frozen=True):
-    """A resource's collection, one object of it (`name`), or a subresource of one."""
+    """The target of a request's path: all objects of a resource, one object (`name`), or an object's subresource."""
 
     kind: ResourceType
     namespace: str = ""

@@ -35,7 +35,7 @@ class Selection:
         return self._labels is not None or self._fields is not None
 
     def covers(self, key: str) -> bool:
-        """Whether the key has the requested namespace and name."""
+        """Whether the object with this store key has the requested namespace and name."""
         if self._name:
             return key == self._prefix + self._name
         return key.startswith(self._prefix)

@@ -1,7 +1,7 @@
-"""Stores all objects and the recent changes of each resource, with one resourceVersion counter for all.
+"""Stores all objects and the recent changes of each resource. All resources share one resourceVersion counter.
 
-A stored dict is never modified, so readers and watches share it and its JSON is encoded once. Objects that were not
-used recently are kept as JSON only, since a dict takes four times the memory.
+A stored dict is never modified. Readers and watches can therefore share the dict, and its JSON is encoded only once.
+Objects that were not used recently are kept only as JSON, because a dict takes four times the memory.
 
 Each resource keeps its last `window` changes as events. Watches read these events. A list at a past version is computed
 by undoing the events after that version.
@@ -23,9 +23,15 @@ EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 
 UNPACKED = 4_000
-"""How many recent object versions are kept as dicts, not just as JSON. More would cost memory and save no time."""
+"""How many recently used object versions are kept as dicts. The other versions are kept only as JSON.
+
+A higher number would cost memory and save no time.
+"""
 LARGE = 32 * 1024
-"""The JSON size, in bytes, from which a replaced object version drops its JSON and keeps only its dict."""
+"""The JSON size, in bytes, from which an object version counts as large.
+
+When a newer version replaces a large version, the old version's JSON is freed and only its dict is kept.
+"""
 
 
 class Stored:
@@ -34,13 +40,19 @@ class Stored:
     __slots__ = ("_fields", "_json", "_unpacked", "reads_more", "version")
 
     def __init__(self, fields: Object, version: int, unpacked: deque[Stored] | None = None) -> None:
-        """Wrap one version of an object. `unpacked` is the store's queue of versions held as dicts, oldest first."""
+        """Wrap one version of an object.
+
+        `unpacked` is the store's queue of the object versions that are currently kept as dicts, oldest first.
+        """
         self._fields: Object | None = fields
         self._json: bytes | None = None
         self._unpacked = unpacked
         self.version = version
         self.reads_more = False
-        """Whether a real server would add defaults to this object on read. If so, even a no-op update is stored."""
+        """Whether a real server would add defaults to this object when reading it.
+
+        If so, an update is stored even if the client changed nothing.
+        """
         self._note()
 
     @property
@@ -101,7 +113,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class Window(NamedTuple):
-    """A run of consecutive events, and the position from which to read the next ones."""
+    """Consecutive events of one resource, and the position in the event history at which to continue reading."""
 
     events: list[Event]
     position: int
@@ -113,7 +125,7 @@ class Shelf:
     def __init__(self, window: int) -> None:
         self.objects: dict[str, Stored] = {}
         self.forgotten = 0
-        """Versions below this one are compacted, and cannot be watched or listed."""
+        """The resourceVersion up to which the history is compacted. Older versions cannot be watched or listed."""
         self._events: deque[Event] = deque()
         self._window = window
         self._first = 0
@@ -128,11 +140,11 @@ class Shelf:
 
     @property
     def end(self) -> int:
-        """The position after the newest event."""
+        """The position in the event history that the next event will get."""
         return self._first + len(self._events)
 
     def since(self, position: int) -> Window | None:
-        """The events from `position` on; None if any were compacted."""
+        """Return the events from `position` onwards, or None if any of them have been compacted."""
         if position < self._first:
             return None
         fresh = self.end - position
@@ -142,7 +154,7 @@ class Shelf:
         return Window(newest[::-1], self.end)
 
     def position_of(self, version: int) -> int | None:
-        """The position of the first event after `version`; None if it was compacted."""
+        """Return the position of the first event after `version`, or None if that part of the history is compacted."""
         if version < self.forgotten:
             return None
         position = self.end
@@ -153,7 +165,10 @@ class Shelf:
         return position
 
     def at(self, version: int) -> dict[str, Stored] | None:
-        """The objects as they were at `version`; None if it was compacted. Do not modify the result."""
+        """Return the objects as they were at `version`, or None if that version is compacted.
+
+        Do not modify the result.
+        """
         if version < self.forgotten:
             return None
         if not self._events or self._events[-1].version <= version:
@@ -186,7 +201,7 @@ class Shelf:
             self._waiting.discard(waiter)
 
     def wake(self) -> None:
-        """Wake all waiters."""
+        """Wake all tasks that are waiting in `changed`."""
         for waiter in tuple(self._waiting):
             if not waiter.done():
                 waiter.set_result(None)
@@ -230,7 +245,7 @@ class Store:
         return shelf
 
     def shelves(self) -> Iterator[tuple[ShelfKey, Shelf]]:
-        """All shelves."""
+        """The storage of every resource, one `Shelf` each."""
         yield from list(self._shelves.items())
 
     def put(self, shelf_key: ShelfKey, key: str, fields: Object) -> Stored:
@@ -247,7 +262,7 @@ class Store:
         return stored
 
     def remove(self, shelf_key: ShelfKey, key: str) -> Stored:
-        """Remove an object. Returns its last state, with the version of the deletion."""
+        """Remove an object. Return its last state, with the resourceVersion of the deletion."""
         shelf = self.shelf(shelf_key)
         previous = shelf.objects[key]
         last = self._versioned(dict(previous.fields))
@@ -255,7 +270,7 @@ class Store:
         return last
 
     def forget(self, shelf_key: ShelfKey | None = None) -> None:
-        """Compact the history of one resource, or of all."""
+        """Compact the change history of one resource, or of all resources."""
         if shelf_key is None:
             self._forgotten = self.version
         for key, shelf in self.shelves():

@@ -1,7 +1,7 @@
-"""Kind-specific behavior for writes, deletions and selectors. `Strategy` itself suits plain objects.
+"""Kind-specific behavior for writes, deletions and selectors.
 
-A strategy may modify the top level of an object. Anything deeper may be shared with the store, and must be copied
-first.
+Kinds without special rules use the base class, `Strategy`. A strategy may modify an object's top-level dict. Nested
+values may be shared with the store, so a strategy must copy them before changing them.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ class Moment(msgspec.Struct, frozen=True):
 
     @property
     def stamp(self) -> str:
-        """The time as Kubernetes writes it."""
+        """The time of the write, formatted as a Kubernetes timestamp."""
         return stamp(self.now)
 
 
 @lru_cache(maxsize=8)
 def stamp(moment: datetime) -> str:
-    """RFC 3339 in seconds, UTC."""
+    """Format a time as a Kubernetes timestamp: RFC 3339, whole seconds, UTC."""
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -69,7 +69,7 @@ class Strategy:
     unknown_field = '"{0}" is not a known field selector: only "metadata.name", "metadata.namespace"'
     """The error message for a field that is not selectable."""
     status_keeps_metadata = False
-    """A write of the status subresource changes no metadata."""
+    """Whether a write to the status subresource leaves the metadata unchanged."""
 
     def __init__(
         self,
@@ -83,38 +83,41 @@ class Strategy:
         answers_deleted: bool = False,
     ) -> None:
         self.generation = generation
-        """`metadata.generation` counts changes outside metadata and status."""
+        """Whether the kind has `metadata.generation`, which counts changes outside metadata and status."""
         self.status = status
-        """There is a status subresource."""
+        """Whether the kind has a status subresource."""
         self.selectable = {
             "metadata.name": text("metadata", "name"),
             "metadata.namespace": text("metadata", "namespace"),
             **(selectable or {}),
         }
         self.unconditional = unconditional
-        """An update without a resourceVersion is accepted."""
+        """Whether an update without a resourceVersion is accepted."""
         self.creates_on_update = creates_on_update
-        """An update of a missing object creates it."""
+        """Whether an update of a missing object creates the object."""
         self.orphans_by_default = orphans_by_default
         """Whether a deletion without a propagation policy orphans the dependents."""
         self.answers_deleted = answers_deleted
-        """A deletion responds with the object instead of a `Status`."""
+        """Whether the response to a deletion is the deleted object instead of a `Status`."""
 
     @property
     def of_apply(self) -> Strategy:
-        """Return the strategy for the result of a server-side apply."""
+        """Return the `Strategy` to use for an object that is written by server-side apply."""
         return self
 
     def default(self, item: Object) -> None:
-        """Drop the fields that a client may not set on creation, and set defaults. The client owns the defaults."""
+        """Drop the fields that a client may not set on creation, and set defaults.
+
+        In `managedFields`, the client becomes the owner of the defaulted fields.
+        """
         if self.status:
             item.pop("status", None)
 
     def prepare_create(self, item: Object, moment: Moment) -> None:
-        """Set the server-generated fields of a new object. No manager owns them."""
+        """Set the server-generated fields of a new object. These fields get no owner in `managedFields`."""
 
     def prepare_update(self, item: Object, old: Object, subresource: str) -> None:
-        """Restore the fields that this kind of write may not change, and set defaults."""
+        """Prepare an update: set defaults, and restore the fields that a write to this subresource may not change."""
         if subresource == "status":
             for name in old.keys() | item.keys():
                 if name in ("metadata", "status", "apiVersion", "kind"):
@@ -137,7 +140,7 @@ class Strategy:
         return ()
 
     def complete(self, item: Object) -> None:
-        """Add fields to a new object after it has passed validation."""
+        """Add any last fields to a new object, after validation and before the object is stored."""
 
     def grace_seconds(self, item: Object, asked: int | None) -> int | None:
         """Return the grace period of a deletion; None for kinds without graceful deletion."""

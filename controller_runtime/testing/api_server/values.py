@@ -55,15 +55,22 @@ class ApiResponse(msgspec.Struct, frozen=True):
 class Fault:
     """A failure to inject into one request.
 
-    From a `before` hook it applies before the server acts, and from an `after` hook before the response is sent.
+    If the `before` hook returns the fault, it takes effect before the server handles the request. If the `after` hook
+    returns the fault, it takes effect after the server has handled the request and before the response is sent.
     """
 
     delay: float = 0.0
     """The delay, in seconds."""
     answer: ApiResponse | None = None
-    """A response to send instead. The server has acted only if the `after` hook returned this fault."""
+    """A response to send instead of the normal response.
+
+    The request itself takes effect only if the fault came from the `after` hook.
+    """
     lost: bool = False
-    """Break the connection without a response. The server has acted only if the `after` hook returned this fault."""
+    """Whether to break the connection without a response.
+
+    The request itself takes effect only if the fault came from the `after` hook.
+    """
 
 
 class AnswerLostError(Exception):

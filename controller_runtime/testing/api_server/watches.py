@@ -1,8 +1,8 @@
 """Serves watches, with bookmarks and a timeout.
 
-A watch sends the events after a given resourceVersion, or starts by sending the current objects. It has no buffer, only
-a position in the resource's event history, so a slow or frozen watch costs nothing. As on the real server, a watch ends
-if the events that it has not sent yet are compacted.
+A watch sends the events after a given resourceVersion, or starts by sending the current objects. A watch does not
+buffer events. It only keeps a position in the resource's event history, so a slow or frozen watch uses no extra memory.
+As on the real server, a watch ends if events are compacted before it has sent them.
 """
 
 from __future__ import annotations
@@ -28,7 +28,11 @@ from controller_runtime.testing.api_server.values import AnswerLostError, ApiReq
 
 BOOKMARK_SECONDS = 60.0
 TIMER_SLACK = 0.001
-"""Tolerance for timers, which asyncio may fire early by the clock's resolution. Without it, virtual time stalls."""
+"""How early a timer may fire and still count as due, in seconds.
+
+asyncio may fire a timer early by up to the clock's resolution. Without this tolerance, virtual time would stop
+advancing.
+"""
 DEFAULT_TIMEOUT = 1800.0
 LONGEST_CHUNK = 500
 """The maximum number of events in one chunk, so that sending many objects does not starve other tasks."""
@@ -60,17 +64,19 @@ class Watch:
         self._ends: float | None = None
         self._next_bookmark = 0.0
         self._alarm: asyncio.TimerHandle | None = None
-        """The wake-up timer. It is reused across waits, because an event ends most waits before the timer fires."""
+        """The timer that wakes a waiting watch.
+
+        The timer is reused across waits, because most waits end with an event before the timer fires.
+        """
         self._over = False
         self._lost = False
         self._frozen = False
         self._position = self._begin(request)
 
     async def chunk(self) -> bytes:
-        """The next lines, at least one; empty when the watch is over.
+        """Wait for the watch's next lines and return them. Return an empty result once the watch has ended.
 
-        Raises:
-            AnswerLostError: the watch was cut.
+        Raises `AnswerLostError` if the server broke the connection.
         """
         loop = asyncio.get_running_loop()
         if self._ends is None:
@@ -178,7 +184,10 @@ class Watch:
         self._position = window.position
 
     def _told(self, event: Event) -> bytes | None:
-        """Encode a change as a watch event. An object that stops matching is DELETED, and one that starts is ADDED."""
+        """Encode a change as a watch event.
+
+        The event is DELETED if the object stops matching the watch's selectors, and ADDED if it starts to match.
+        """
         selection = self._selection
         if not selection.covers(event.key):
             return None

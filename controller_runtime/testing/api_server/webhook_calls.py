@@ -1,6 +1,7 @@
-"""Calls a webhook over HTTPS as an API server does, with its Service or URL, CA bundle, timeout and failure policy.
+"""Calls an admission webhook over HTTPS, as an API server does.
 
-There is no pod network here, so only Services of type ExternalName can be reached.
+The call uses the webhook's Service or URL, CA bundle, timeout and failure policy. The embedded cluster has no pod
+network, so only Services of type ExternalName can be reached.
 """
 
 from __future__ import annotations
@@ -94,7 +95,10 @@ def _response(call: Call, body: bytes) -> Object:
 
 
 def _address(call: Call) -> tuple[str, str, str]:
-    """Return the webhook's URL for messages, the URL to call ("" if unreachable), and the TLS server name."""
+    """Return the URL to show in messages, the URL to call, and the TLS server name of the webhook.
+
+    The URL to call is "" if the webhook cannot be reached.
+    """
     config = call.webhook["clientConfig"]
     if config.get("url"):
         return config["url"], config["url"], urlsplit(config["url"]).hostname or ""

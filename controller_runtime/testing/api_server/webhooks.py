@@ -1,12 +1,12 @@
-"""Admission webhooks: selects those that match a write, builds their reviews, and applies their responses.
+"""Admission webhooks: selects the webhooks that match a write, builds their reviews, and applies their responses.
 
-A write is handled synchronously. If the write needs the response of a webhook that has not been called yet, `Reviews`
-aborts the write. Then `serve` calls the webhook (`webhook_calls`) and handles the request again. A response is valid
-only for the exact object that was reviewed, so the webhook is called again if another write changes the object in the
-meantime.
+The code that handles a write is synchronous, so it cannot wait for a webhook. When it needs a response that it does not
+have yet, `Reviews` aborts the write. Then `serve` calls the webhook (`webhook_calls`) and handles the request again. A
+response is valid only for the exact object that was reviewed, so the webhook is called again if another write changes
+the object in the meantime.
 
-Not supported: subresources other than `status`, `matchPolicy: Equivalent` across groups, reinvocation, and CEL. A
-configuration with a match condition that `condition_of` does not know is rejected.
+Not supported: subresources other than `status`, `matchPolicy: Equivalent` across groups, reinvocation, and CEL in
+general. A webhook configuration is rejected if `condition_of` does not support one of its match conditions.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ VALIDATING: Final = (GROUP, "validatingwebhookconfigurations")
 
 
 Condition = Callable[[str, Object, Object], bool]
-"""A match condition. It takes the operation, the object and the old object (empty if none)."""
+"""A webhook's match condition, as a function of the operation, the object and the old object (empty if none)."""
 
 
 def _spec_changes(operation: str, new: Object, old: Object) -> bool:
@@ -86,13 +86,13 @@ def condition_of(expression: str) -> Condition | None:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A pending webhook call and its review."""
+    """A webhook call that has yet to be made, with the AdmissionReview to send."""
 
     webhook: Object
     review: bytes
     key: str
     service: Object | None = None
-    """The webhook's Service, if it names one that exists."""
+    """The Service object that the webhook refers to. None if the webhook names no Service or the Service is missing."""
 
     @property
     def name(self) -> str:
@@ -110,7 +110,10 @@ class ReviewNeededError(Exception):
 
 @dataclass(slots=True)
 class Reviews:
-    """The webhook responses collected for one request, by `Call.key`. None marks a failed call that is ignored."""
+    """The webhook responses collected for one request, by `Call.key`.
+
+    The response is None if the call failed and the webhook's failure policy is Ignore.
+    """
 
     core: Core
     request: ApiRequest
@@ -118,11 +121,10 @@ class Reviews:
     warnings: list[str] = field(default_factory=list)
 
     def mutated(self, route: Route, item: Object, old: Stored | None, *, dry: bool) -> Object:
-        """Return the object after the mutating webhooks.
+        """Return the object as changed by the mutating webhooks.
 
-        Raises:
-            RefusalError: a webhook denies the request.
-            ReviewNeededError: a webhook must be called first.
+        Raises `RefusalError` if a webhook denies the request, and `ReviewNeededError` if a webhook has yet to be
+        called.
         """
         for webhook in self._asked(MUTATING, route, _operation(old), item, old):
             response = self._answer(webhook, route, item, old, dry=dry)
@@ -249,7 +251,10 @@ _OF_A_MOMENT: Final = ("uid", "creationTimestamp", "managedFields", "deletionTim
 
 
 def _key(name: str, route: Route, operation: str, item: Object | None, old: Stored | None) -> str:
-    """Return a hash that identifies one webhook call. It omits fields that change when the request is handled again."""
+    """Return a hash that identifies one webhook call.
+
+    The hash leaves out the fields that differ each time the server handles the same request.
+    """
     known: Any = None
     if item is not None:
         left_out = _OF_A_MOMENT if old is None else ("managedFields",)

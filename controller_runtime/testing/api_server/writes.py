@@ -1,7 +1,7 @@
 """Implements create, replace and patch.
 
-The steps follow the real server's order: preconditions, dropping what the client may not set, defaults, generation,
-validation. A write that changes nothing stores nothing.
+The steps have the same order as on a real server: check preconditions, drop the fields that the client may not set, set
+defaults, update the generation, and validate. A write that changes nothing is not stored.
 """
 
 from __future__ import annotations
@@ -41,11 +41,14 @@ from controller_runtime.testing.api_server.values import ApiRequest, Object
 from controller_runtime.testing.api_server.webhooks import check_configuration
 
 Observer = Callable[[ResourceType, Stored], None]
-"""Called with each object of a kind after it is written."""
+"""A callback for one kind. It receives each object of that kind after the object is written."""
 
 
 class Written(msgspec.Struct, frozen=True):
-    """The result of a write: the object as stored (or as it would be, in a dry run), and whether it is new."""
+    """The result of a write: the stored object, and whether the write created it.
+
+    For a dry run, the object is what would have been stored.
+    """
 
     stored: Stored
     created: bool

@@ -1,10 +1,10 @@
-"""Builds the control plane's programs from Go modules, once, into a cache outside the repository.
+"""Builds the control plane's programs from Go modules, and caches them outside the repository.
 
 The ``go.mod`` and ``go.sum`` files beside this module pin every version and hash. The scheduler is not built. The
 kubelet is built only for tests on real nodes.
 
-A lock makes concurrent processes build only once. The output folder is renamed to its final name only after the build,
-so an interrupted build is never mistaken for a complete one.
+A lock prevents concurrent processes from repeating the same build. The output folder gets its final name only after the
+build, so an interrupted build is never mistaken for a complete build.
 """
 
 from __future__ import annotations
@@ -48,22 +48,22 @@ class Programs:
 
     @property
     def etcd(self) -> Path:
-        """The database."""
+        """The path of the etcd executable."""
         return self.folder / "etcd"
 
     @property
     def kube_apiserver(self) -> Path:
-        """The API server."""
+        """The path of the kube-apiserver executable."""
         return self.folder / "kube-apiserver"
 
     @property
     def kube_controller_manager(self) -> Path:
-        """The controllers of Jobs, service accounts, garbage collection and the like."""
+        """The path of the kube-controller-manager executable."""
         return self.folder / "kube-controller-manager"
 
     @property
     def kubectl(self) -> Path:
-        """The command-line client, of the API server's version."""
+        """The path of the kubectl executable, which has the same version as the API server."""
         return self.folder / "kubectl"
 
 
@@ -78,10 +78,10 @@ def kubernetes_version() -> str:
 
 
 def cache_folder() -> Path:
-    """Return the cache folder for the pinned versions. It may be deleted at any time.
+    """Return the folder in which the built programs are cached. The folder is safe to delete at any time.
 
-    The root is ``$NODEWRIGHT_CACHE``, ``$XDG_CACHE_HOME/nodewright`` or ``~/.cache/nodewright``, in that order. It has
-    one folder per set of pinned modules, flags and platform.
+    The cache root is the first available of ``$NODEWRIGHT_CACHE``, ``$XDG_CACHE_HOME/nodewright`` and
+    ``~/.cache/nodewright``. The root has one folder for each combination of pinned modules, build flags and platform.
     """
     default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nodewright"
     root = Path(os.environ.get("NODEWRIGHT_CACHE") or default)
@@ -145,9 +145,9 @@ def build_helm(*, progress: IO[str] | None = None) -> Path:
 
 
 def build_kubelet(*, progress: IO[str] | None = None) -> Path:
-    """Return the control plane's kubelet for tests on real nodes, building it if it is not cached (about a minute).
+    """Return the path of a real kubelet, for tests on real nodes. It has the same version as the control plane.
 
-    Raises the same errors as ``build_programs``.
+    If the kubelet is not cached, it is built, which takes about a minute. Raises the same errors as ``build_programs``.
     """
     program = cache_folder().with_name(f"{cache_folder().name}-kubelet")
     if program.is_file():
@@ -277,7 +277,7 @@ class _ProgressLine:
         self._stream.flush()
 
     def follow(self, process: subprocess.Popen[bytes], text: str) -> None:
-        """Waits for ``process`` and shows for how many seconds it has been running."""
+        """Wait for ``process`` to end, and meanwhile show how many seconds it has been running."""
         began = time.monotonic()
         interval = 1.0 if self._terminal else _SECONDS_BETWEEN_LINES
         self._show(text, 0.0)

@@ -1,7 +1,7 @@
-"""The interface of a test cluster: kubectl as the administrator, manifests, and service account credentials.
+"""The interface of a test cluster, which runs kubectl, applies manifests and issues service account kubeconfigs.
 
-``ControlPlane`` implements it, and ``ExistingCluster`` wraps any cluster with a kubeconfig, such as kind. All
-operations use kubectl, as a user would.
+``ControlPlane`` implements the interface. ``ExistingCluster`` implements it for any cluster that has a kubeconfig, such
+as a kind cluster. All operations use kubectl, as a user would.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ class ControlPlaneError(RuntimeError):
 
 
 def kubectl_or_none() -> Path | None:
-    """The built kubectl, else the one on the PATH, else None."""
+    """Return the kubectl that was built with the control plane, or else the kubectl on the PATH, or else None."""
     built = built_programs()
     found = built.kubectl if built is not None else shutil.which("kubectl")
     return None if found is None else Path(found)
 
 
 class Cluster(abc.ABC):
-    """A cluster that the caller administers."""
+    """A test cluster to which the caller has administrator access."""
 
     @property
     @abc.abstractmethod
@@ -49,7 +49,7 @@ class Cluster(abc.ABC):
 
     @property
     def kubectl_program(self) -> Path:
-        """The built kubectl, or else the one on the PATH."""
+        """The kubectl that was built with the control plane, or else the kubectl on the PATH."""
         found = kubectl_or_none()
         if found is None:
             raise ControlPlaneError("There is no kubectl on the PATH and none was built.")
@@ -90,7 +90,7 @@ class Cluster(abc.ABC):
     def service_account_kubeconfig(self, namespace: str, name: str) -> Path:
         """Return a kubeconfig with a real token of that service account, valid for a week.
 
-        RBAC and API Priority and Fairness apply to it as in production.
+        Requests with this token are subject to RBAC and to API Priority and Fairness, as in production.
         """
         token = self.kubectl(
             "create", "token", name, f"--namespace={namespace}", f"--duration={_TOKEN_LIFETIME}"
@@ -104,7 +104,10 @@ class Cluster(abc.ABC):
         return path
 
     def _wait_served(self, crd: str, timeout: float) -> None:
-        """Wait until a CRD's objects can be listed. Requests briefly get 404 or 429 after it is established."""
+        """Wait until a CRD's objects can be listed.
+
+        Just after a CRD is established, requests for its objects can still fail with 404 or 429.
+        """
         deadline = time.monotonic() + timeout
         while True:
             try:
@@ -118,7 +121,7 @@ class Cluster(abc.ABC):
 
 
 class ExistingCluster(Cluster):
-    """An externally managed cluster. The context manager removes only its temporary folder."""
+    """A cluster that was started elsewhere. Leaving the ``with`` block removes only the local temporary folder."""
 
     def __init__(self, kubeconfig: Path) -> None:
         self._kubeconfig = kubeconfig

@@ -42,7 +42,7 @@ AUDIT_POLICY = {
     "omitStages": ["RequestReceived"],
     "rules": [{"level": "Metadata"}],
 }
-"""Logs each request once, with its user and response status and without bodies."""
+"""An audit policy that logs each request once, with its user and response status but without bodies."""
 
 
 def etcd_command(programs: Programs, folder: Path, *, clients: str, peers: str) -> list[str]:
@@ -102,9 +102,9 @@ def controller_manager_command(
 ) -> list[str]:
     """Return the command for kube-controller-manager with the controllers that tests need.
 
-    These include Jobs, garbage collection, disruption and node taints. Nodes stay Ready without heartbeats for longer
-    than any test. ``known`` lists the controllers that this version has, because the program fails to start if asked to
-    disable any other.
+    These include the controllers for Jobs, garbage collection, disruption and node taints. The grace period for node
+    heartbeats is longer than any test, so nodes stay Ready without heartbeats. ``known`` lists the controllers that
+    this version has. It is needed because the program fails to start if asked to disable an unknown controller.
     """
     return [
         str(programs.kube_controller_manager),

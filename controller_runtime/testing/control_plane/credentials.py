@@ -16,7 +16,10 @@ _LIFETIME = timedelta(days=30)
 
 
 def write_serving_certificate(folder: Path) -> None:
-    """Writes ``ca.crt``, and ``apiserver.crt`` with ``apiserver.key`` signed by it, valid for loopback."""
+    """Write a CA certificate (``ca.crt``), and a loopback serving certificate that this CA signed.
+
+    The serving certificate is ``apiserver.crt``, and its key is ``apiserver.key``.
+    """
     authority = Authority.new("test-control-plane")
     serving = authority.issue(
         ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1"], life=_LIFETIME
@@ -27,7 +30,7 @@ def write_serving_certificate(folder: Path) -> None:
 
 
 def write_service_account_keys(folder: Path) -> None:
-    """Writes ``service-account.key``, which signs service accounts' tokens, and ``service-account.pub``."""
+    """Write the key pair that signs service account tokens: ``service-account.key`` and ``service-account.pub``."""
     key = ec.generate_private_key(ec.SECP256R1())
     private = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption()

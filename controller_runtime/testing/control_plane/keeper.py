@@ -34,7 +34,7 @@ _LOOK_MILLISECONDS = 250
 
 
 class KeeperError(RuntimeError):
-    """A keeper command failed, or the keeper has exited."""
+    """A command to the process that supervises the servers (the keeper) failed, or that process has exited."""
 
 
 class Keeper:
@@ -53,7 +53,7 @@ class Keeper:
 
     @property
     def pid(self) -> int:
-        """The keeper's own process id."""
+        """The process ID of the keeper, which supervises the servers."""
         return self._process.pid
 
     def start(self, name: str, command: Sequence[str], *, log: Path, environment: Mapping[str, str]) -> int:
@@ -78,9 +78,9 @@ class Keeper:
         return code
 
     def close(self) -> None:
-        """Stop all servers and the keeper, and remove the folder if ``remove_folder`` was set.
+        """Stop all servers and their supervisor (the keeper), and wait until they have exited.
 
-        Wait until they are gone.
+        Also remove the control plane's folder if ``remove_folder`` was set.
         """
         with self._lock, contextlib.ExitStack() as stack:
             for stream in (self._process.stdin, self._process.stdout):
@@ -95,16 +95,16 @@ class Keeper:
         with self._lock:
             stdin, stdout = self._process.stdin, self._process.stdout
             if stdin is None or stdout is None or stdin.closed:
-                raise KeeperError("The keeper of the control plane's servers was closed.")
+                raise KeeperError("The control plane's supervisor process (keeper) was closed.")
             try:
                 stdin.write(json.dumps(order).encode() + b"\n")
                 stdin.flush()
             except BrokenPipeError:
-                raise KeeperError("The keeper of the control plane's servers has exited, which killed them.") from None
+                raise KeeperError("The supervisor process (keeper) has exited, which killed the servers.") from None
             ready, _, _ = select.select([stdout], [], [], _ANSWER_WITHIN)
             line = stdout.readline() if ready else b""
         if not line:
-            raise KeeperError("The keeper of the control plane's servers does not respond.")
+            raise KeeperError("The control plane's supervisor process (keeper) does not respond.")
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
             raise KeeperError(answer["error"])
@@ -131,7 +131,7 @@ class _Servers:
             case "exit_code":
                 return {"exit_code": self._children[name].poll()}
             case unknown:
-                raise ValueError(f"unknown order {unknown}")
+                raise ValueError(f"unknown command {unknown}")
         return {}
 
     def _start(self, name: str, command: Sequence[str], log: str, environment: Mapping[str, str]) -> int:

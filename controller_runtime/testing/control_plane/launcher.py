@@ -118,7 +118,7 @@ class ControlPlane(Cluster):
                 controller_manager_command(programs, folder, flags=self._controller_manager_flags, known=known),
             )
             self._wait(
-                "the controller-manager to make service accounts",
+                "the controller-manager to create service accounts",
                 lambda: self.request("GET", "/api/v1/namespaces/default/serviceaccounts/default") is not None,
             )
         except BaseException:
@@ -178,7 +178,7 @@ class ControlPlane(Cluster):
 
     @property
     def kubectl_program(self) -> Path:
-        """The built kubectl, of the API server's version."""
+        """The kubectl that was built with the control plane. It has the same version as the API server."""
         return self._built().kubectl
 
     def request(self, method: str, path: str, body: object = None, *, timeout: float = 10.0) -> Any:
@@ -262,9 +262,9 @@ class ControlPlane(Cluster):
     def _reserve_port(self) -> int:
         """Reserve a free loopback port for the lifetime of this control plane.
 
-        The socket stays bound and never listens. The server binds the same port with SO_REUSEPORT, and the kernel never
-        assigns it to a socket that asks for any free port. No other process can therefore take it before the server
-        starts or while the server is down.
+        The port is reserved by a socket that stays bound and never listens. The server binds the same port with
+        SO_REUSEPORT. The kernel never gives a bound port to a process that asks for any free port. So the port cannot
+        be lost to another process before the server starts or while the server is down.
         """
         reserved = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         self._reserved.append(reserved)
@@ -354,6 +354,6 @@ class ControlPlane(Cluster):
 
 @functools.cache
 def _controller_names(program: Path) -> frozenset[str]:
-    """The controllers that this kube-controller-manager lists in its help."""
+    """Return the names of the controllers that this kube-controller-manager lists in its `--help` output."""
     shown = subprocess.run([program, "--help"], capture_output=True, text=True, check=False, timeout=_READY_WITHIN)
     return frozenset(re.findall(r"[-a-z]+-controller\b", shown.stdout))

@@ -1,4 +1,4 @@
-"""The controllers of kube-controller-manager that NodeWright depends on, as clients of any API server."""
+"""Python versions of the kube-controller-manager controllers that NodeWright needs. They work with any API server."""
 
 from controller_runtime.testing.controllers.controllers import Controllers
 from controller_runtime.testing.controllers.settings import ControllerSettings

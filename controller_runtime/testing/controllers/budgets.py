@@ -19,7 +19,7 @@ from controller_runtime.testing.controllers.views import (
 )
 
 DELETION_SECONDS = 120.0
-"""How long an evicted pod counts as disrupted while it has no deletion timestamp, in seconds."""
+"""How many seconds an evicted pod stays in `status.disruptedPods` if it gets no deletion timestamp."""
 
 
 _ENOUGH = ("True", "SufficientPods", "")
@@ -28,7 +28,7 @@ _TOO_FEW = ("False", "InsufficientPods", "")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Numbers:
-    """The status to write, and the seconds until it must be computed again."""
+    """A computed PodDisruptionBudget status, and the seconds until the status must be computed again."""
 
     status: BudgetStatus
     recheck: float | None = None
@@ -43,7 +43,10 @@ def needs_scale(budget: Budget) -> bool:
 
 
 def numbers(budget: Budget, pods: Sequence[Pod], scale: int, now: datetime) -> Numbers:
-    """Compute the budget's status. `scale` is used only if `needs_scale`. Percentages are rounded up."""
+    """Compute the PodDisruptionBudget's status. Percentages are rounded up.
+
+    `scale` is the total number of replicas of the pods' controllers. It is used only if `needs_scale` returns True.
+    """
     spec = budget.spec
     if spec.max_unavailable is not None:
         expected, desired = scale, max(0, scale - _of(spec.max_unavailable, scale))
@@ -101,7 +104,10 @@ def _of(bound: int | str, total: int) -> int:
 
 
 def _disrupted(named: Mapping[str, str], pods: Sequence[Pod], now: datetime) -> tuple[dict[str, str], float | None]:
-    """Return the evicted pods whose deletion has not been seen yet, and the seconds until the first entry expires."""
+    """Return the entries of `status.disruptedPods` to keep, and the seconds until the first of them expires.
+
+    An entry is kept while the evicted pod has no deletion timestamp, for at most `DELETION_SECONDS`.
+    """
     still: dict[str, str] = {}
     recheck: float | None = None
     for pod in pods:

@@ -25,9 +25,10 @@ CONFIG_MAP = Resource(group="", version="v1", plural="configmaps", kind="ConfigM
 
 
 class Controllers:
-    """Runs all controllers. Create it inside a running loop, call `run`, and wait with `wait_ready`.
+    """Runs all controllers. Create it inside a running event loop, call `run`, and wait with `wait_ready`.
 
-    All state except Job backoffs and timers is on the server, so a new instance continues where the last one stopped.
+    A new instance continues where the previous instance stopped, because the state is on the API server. Only Job
+    backoffs and timers are kept in memory.
     """
 
     def __init__(
@@ -40,9 +41,10 @@ class Controllers:
         events: bool = True,
         rng: random.Random | None = None,
     ) -> None:
-        """`collected` are additional resources for garbage collection, which must be served from the start.
+        """Create the controllers.
 
-        With `events` False, no events are written.
+        `collected` lists additional resources for the garbage collector to watch. The API server must already serve
+        them. If `events` is False, the controllers write no Events.
         """
         clock = clock or SystemClock()
         settings = settings or ControllerSettings()

@@ -166,9 +166,10 @@ class DisruptionController:
 
 
 def _stale_after(pod: Pod, seconds: float, now: datetime) -> float | None:
-    """Return the seconds until the pod's `DisruptionTarget` condition is stale and must be reset, or None for never.
+    """Return the seconds until the pod's `DisruptionTarget` condition becomes stale and must be reset.
 
-    The condition is never reset if a kubelet set it, or if the pod has finished or is being deleted.
+    Return None if the condition is never reset. That applies if a kubelet set the condition, or if the pod has finished
+    or is being deleted.
     """
     condition = find(pod.status.conditions, "DisruptionTarget")
     if condition is None or condition.status != "True" or not pod.active:

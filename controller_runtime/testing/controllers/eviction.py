@@ -44,9 +44,9 @@ def borne_for(tolerations: Sequence[Toleration], taints: Sequence[Taint]) -> flo
 
 
 class TaintEviction:
-    """Deletes pods whose toleration of a NoExecute taint is missing or has expired.
+    """Deletes pods that do not tolerate a NoExecute taint on their node, or whose `tolerationSeconds` have passed.
 
-    The toleration time counts from when the taint first affected the pod. Call `run` after the informers have synced.
+    `tolerationSeconds` count from when the taint first affected the pod. Call `run` after the informers have synced.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class TaintEviction:
         self._nodes, self._pods = informers.nodes, informers.pods
         self._clock = clock
         self._leaves_at: dict[str, float] = {}
-        """The monotonic eviction time, by pod UID."""
+        """When each pod is due to be evicted, on the monotonic clock, by pod UID."""
         self._evicted: set[str] = set()
         self._controller = Controller(
             "taint-eviction",

@@ -1,7 +1,7 @@
 """Evaluates a Job's pod failure policy for a failed pod.
 
-The first matching rule decides, and a pod that matches none counts as a failure. Exit code 0 and containers that have
-not ended never match.
+The first matching rule decides. If no rule matches, the pod counts as a failure. A rule never matches a container that
+exited with 0 or has not ended.
 """
 
 from dataclasses import dataclass

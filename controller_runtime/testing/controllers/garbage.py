@@ -1,7 +1,8 @@
-"""The garbage collector: background, foreground and orphaning deletion by owner references.
+"""The garbage collector, which implements background, foreground and orphan deletion using owner references.
 
-`ownership` makes the decisions. An owner that is not in the informers is read from the API server. Each deletion has
-UID and resourceVersion preconditions, so a lagging informer cannot delete an object that has changed.
+The module `ownership` makes the decisions. If an owner is not in the informers' caches, it is read from the API server.
+Each deletion has UID and resourceVersion preconditions, so a stale cache cannot cause the deletion of an object that
+has changed.
 """
 
 from collections.abc import Callable
@@ -146,7 +147,10 @@ class GarbageCollector:
 
 
 def _owners(owners: list[Owner]) -> dict[str, Any]:
-    """Encode the complete list of owner references, because a merge patch replaces the list."""
+    """Return the metadata for a merge patch that sets the owner references.
+
+    The patch has the complete list, because a merge patch replaces lists.
+    """
     bodies = []
     for owner in owners:
         body: dict[str, Any] = {

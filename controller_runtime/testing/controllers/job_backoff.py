@@ -1,6 +1,7 @@
-"""The delay before a Job's next pod after failures.
+"""Computes how long a Job waits before it replaces a failed pod.
 
-Like the real controller, this one keeps `Failures` in memory only, so after a restart the next pod starts immediately.
+Like the real controller, this controller keeps `Failures` only in memory. After the controller restarts, the next pod
+therefore starts immediately.
 """
 
 from collections.abc import Iterable
@@ -25,7 +26,7 @@ class Failures(msgspec.Struct, frozen=True, kw_only=True):
     last: datetime | None = None
 
     def after(self, succeeded: Iterable[Pod], failed: Iterable[Pod]) -> "Failures":
-        """Return the record updated with these newly ended pods."""
+        """Return a copy of this `Failures` that also accounts for the pods that have just ended."""
         ends = sorted(finish_time(pod) for pod in failed)
         last_success = max((finish_time(pod) for pod in succeeded), default=None)
         if last_success is not None:
@@ -47,7 +48,8 @@ class Failures(msgspec.Struct, frozen=True, kw_only=True):
 def finish_time(pod: Pod) -> datetime:
     """Return when a pod ended, which is when its last container ended.
 
-    If that time is unknown, use the first available of: when the pod became unready, was deleted, or was created.
+    If that time is unknown, fall back to the time at which the pod became unready, then to its deletion time, then to
+    its creation time.
     """
     statuses = pod.status.container_statuses
     ends = [moment(each.state.terminated.finished_at) for each in statuses if each.state.terminated is not None]

@@ -64,7 +64,10 @@ def release_patch(pod: Pod) -> Body:
 
 
 def status_patch(job: Job, old: JobStatus, new: JobStatus, resource_version: str | None) -> Body | None:
-    """Return the merge patch between two statuses, with a version precondition, or None if they are equal."""
+    """Return the merge patch that changes a Job's status from `old` to `new`, or None if the two are equal.
+
+    The patch has a resourceVersion precondition.
+    """
     before, after = _fields(old), _fields(new)
     changes = {key: after.get(key) for key in {**before, **after} if before.get(key) != after.get(key)}
     if not changes:

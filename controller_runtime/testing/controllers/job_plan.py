@@ -38,7 +38,7 @@ class Survey(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Staffing(msgspec.Struct, frozen=True, kw_only=True):
-    """What to do about a Job's pods: which to delete, how many to create, or how many seconds to wait.
+    """What the Job controller does next: delete these pods, create this many pods, or wait this many seconds.
 
     The deleted pods do not count as failures.
     """
@@ -49,9 +49,10 @@ class Staffing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Counted(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of `count`, in the order in which it is applied.
+    """The changes that `count` asks the Job controller to make.
 
-    Write `status`, remove the tracking finalizer from the pods in `release`, then add the terminal condition `end`.
+    The controller first writes `status`. It then removes the tracking finalizer from the pods in `release`. Finally it
+    adds the terminal condition `end` to the Job.
     """
 
     status: JobStatus
@@ -60,7 +61,7 @@ class Counted(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def survey(job: Job, pods: Sequence[Pod]) -> Survey:
-    """Classify the pods. One without the tracking finalizer has already been counted."""
+    """Group a Job's pods by state. A pod without the tracking finalizer is already counted in the Job's status."""
     uncounted = job.status.uncounted_terminated_pods or Uncounted()
     tracked = [pod for pod in pods if pod.tracked]
     known_good, known_bad = frozenset(uncounted.succeeded), frozenset(uncounted.failed)
@@ -90,9 +91,10 @@ def has_failed(job: Job, pod: Pod) -> bool:
 
 
 def verdict(job: Job, pods: Sequence[Pod], seen: Survey, now: datetime) -> Condition | None:
-    """Return the condition with which the Job is ending, or None if it continues.
+    """Return the condition with which the Job is ending, or None if the Job continues.
 
-    That is `SuccessCriteriaMet` or `FailureTarget`. If the status already has `FailureTarget`, it is `Failed`.
+    The condition is normally `SuccessCriteriaMet` or `FailureTarget`. If the Job's status already has `FailureTarget`,
+    return `Failed`.
     """
     met = _true(job, "SuccessCriteriaMet")
     if met is not None:
@@ -113,7 +115,10 @@ def verdict(job: Job, pods: Sequence[Pod], seen: Survey, now: datetime) -> Condi
 
 
 def seconds_to_deadline(job: Job, now: datetime) -> float | None:
-    """Return the seconds left of `activeDeadlineSeconds`; None if unset, before the start, or while suspended."""
+    """Return the seconds until the Job reaches its `activeDeadlineSeconds`.
+
+    Return None if the Job has no deadline, has not started, or is suspended.
+    """
     deadline = job.spec.active_deadline_seconds
     if deadline is None or job.status.start_time is None or job.spec.suspend:
         return None
@@ -121,7 +126,10 @@ def seconds_to_deadline(job: Job, now: datetime) -> float | None:
 
 
 def staffing(job: Job, seen: Survey, wait: float) -> Staffing:
-    """Decide whether to delete pods or to create pods, never both. `wait` is the remaining backoff in seconds."""
+    """Decide whether the Job must delete pods or create pods. It never does both in one sync.
+
+    `wait` is the remaining backoff in seconds.
+    """
     active = len(seen.active)
     if job.spec.suspend:
         return Staffing(delete=seen.active)
@@ -151,7 +159,11 @@ def success(now: datetime) -> Condition:
 
 
 def with_suspension(status: JobStatus, *, suspended: bool, now: datetime) -> JobStatus:
-    """Set the `Suspended` condition. The deadline stops while suspended and restarts on resume (JOB-16, B140)."""
+    """Return the status with its `Suspended` condition updated.
+
+    Suspending a Job clears its start time, and resuming sets a new start time. So `activeDeadlineSeconds` counts from
+    zero again after a resume (JOB-16, B140).
+    """
     old = find(status.conditions, "Suspended")
     if suspended:
         if old is not None and old.status == "True":
@@ -165,10 +177,11 @@ def with_suspension(status: JobStatus, *, suspended: bool, now: datetime) -> Job
 
 
 def count(job: Job, pods: Sequence[Pod], status: JobStatus, end: Condition | None, now: datetime) -> Counted:
-    """Record the UIDs of ended pods in the status. If the Job is about to end, also add its interim condition.
+    """Record the UIDs of ended pods in the Job's status.
 
-    The interim condition is `FailureTarget` or `SuccessCriteriaMet`. A failing Job counts its unfinished pods as
-    failed. A deleted or suspended Job does not count its unfinished pods, and only removes their finalizers.
+    If the Job is about to end, also add the condition `FailureTarget` or `SuccessCriteriaMet`. A failing Job counts its
+    unfinished pods as failed. A deleted or suspended Job does not count its unfinished pods, and only removes their
+    finalizers.
     """
     tracked = [pod for pod in pods if pod.tracked]
     status = settle(status, {pod.metadata.uid for pod in tracked})
@@ -205,7 +218,10 @@ def only_runs(job: Job, counted: Counted) -> bool:
 
 
 def settle(status: JobStatus, held: Collection[str]) -> JobStatus:
-    """Add the uncounted pods that no longer have the tracking finalizer to the `succeeded` and `failed` counters."""
+    """Move pods from `uncountedTerminatedPods` to the Job's `succeeded` and `failed` counters.
+
+    A pod is moved only after its tracking finalizer has been removed.
+    """
     uncounted = status.uncounted_terminated_pods or Uncounted()
     good = tuple(uid for uid in uncounted.succeeded if uid in held)
     bad = tuple(uid for uid in uncounted.failed if uid in held)
@@ -218,7 +234,7 @@ def settle(status: JobStatus, held: Collection[str]) -> JobStatus:
 
 
 def conclude(status: JobStatus, end: Condition | None) -> JobStatus:
-    """Write the terminal condition, once every pod is counted and none is terminating any more."""
+    """Add the Job's terminal condition to the status, if every pod is counted and no pod is still terminating."""
     if end is None or status.terminating or status.uncounted_terminated_pods != Uncounted():
         return status
     status = replace(status, conditions=_with(status.conditions, end))
@@ -226,7 +242,7 @@ def conclude(status: JobStatus, end: Condition | None) -> JobStatus:
 
 
 def condition(type_: str, reason: str, message: str, now: datetime) -> Condition:
-    """A condition that has just become true."""
+    """Return a Job condition whose status changed to True at `now`."""
     time = stamp(now)
     return Condition(
         type=type_, status="True", reason=reason, message=message, last_transition_time=time, last_probe_time=time

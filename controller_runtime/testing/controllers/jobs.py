@@ -1,7 +1,7 @@
 """The Job controller, which applies the decisions of `job_plan`.
 
-Like the real one, it batches pod changes for a second, keeps backoffs only in memory, and marks a Job as finished only
-after all its pods have ended and been counted.
+Like the real controller, it collects pod changes for one second before it syncs a Job, and keeps backoffs only in
+memory. It marks a Job as finished only after all of the Job's pods have ended and been counted.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ class JobController:
         self._recorder = recorder
         self._failures: dict[str, Failures] = {}
         self._numbers: dict[str, int] = {}
-        """The number of each Job's next pod, by Job UID."""
+        """The sequence number for the name of each Job's next pod, by Job UID."""
         backoff, workers = retry_backoff(settings.job_retry_seconds), settings.concurrency
         self._controller = Controller("job", self._sync, concurrency=workers, backoff=backoff, expected_errors=LIFE)
         self._orphans = Controller(
@@ -94,7 +94,7 @@ class JobController:
                 self._orphans.queue.add(pod.metadata.key)
 
     def _is_to_be_released(self, pod: Pod) -> bool:
-        """Whether the pod has a tracking finalizer that must be removed in case no Job counts the pod."""
+        """Whether to check this pod for a leftover tracking finalizer, which `_release_orphan` removes."""
         return pod.tracked and (pod.metadata.deletion_timestamp is not None or not self._settings.job_tells_ends_only)
 
     # --- one Job
@@ -108,7 +108,7 @@ class JobController:
         return await _Look(self, job).take()
 
     async def _release_orphan(self, request: Request) -> Result:
-        """Take the finalizer off a pod that no unfinished Job will count any more."""
+        """Remove the tracking finalizer from a pod whose Job is finished or gone, or that has no Job."""
         pod = self._pods.get(request.key)
         if pod is None or not pod.tracked:
             return Result()
@@ -135,8 +135,8 @@ class JobController:
     async def create(self, job: Job) -> None:
         """Create the Job's next pod.
 
-        If a pod of this Job already has the name, a previous create succeeded but its response was lost, so use that
-        pod. If any other pod has the name, try the next name.
+        The pod's name may already be in use. If the existing pod belongs to this Job, use it: a previous create request
+        succeeded, but its response was lost. If the existing pod does not belong to this Job, try the next name.
         """
         uid, namespace = job.metadata.uid, job.metadata.namespace
         for _ in range(_NAMES_TRIED):
@@ -153,7 +153,7 @@ class JobController:
                 self._pods.observe(raw)
                 self._say(job, "SuccessfulCreate", f"Created pod: {name}")
                 return
-        raise RuntimeError(f"Job {job.metadata.key}: {_NAMES_TRIED} names for its next pod are all taken")
+        raise RuntimeError(f"Job {job.metadata.key}: all {_NAMES_TRIED} names tried for its next pod are in use")
 
     async def _taken(self, job: Job, name: str) -> bytes:
         try:
@@ -231,7 +231,10 @@ class _Look:
         return status
 
     async def _delete(self, pods: tuple[Pod, ...], status: JobStatus, *, count: bool) -> JobStatus:
-        """Delete pods. First remove the finalizer from those that must not be counted."""
+        """Delete the pods.
+
+        Unless `count` is set, first remove their tracking finalizers so that they are not counted.
+        """
         for pod in pods:
             try:
                 if not count and pod.tracked:

@@ -30,7 +30,7 @@ _FROM_KUBELET = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
 class ZoneState(Enum):
-    """The level of disruption in a zone."""
+    """How many of a zone's nodes are not ready: few, many (partial disruption) or all (full disruption)."""
 
     NORMAL = auto()
     PARTIAL = auto()
@@ -60,7 +60,10 @@ def ready_status(node: Node) -> str | None:
 
 
 def unknown_conditions(node: Node, now: datetime) -> list[dict[str, str | None]]:
-    """Return the Unknown conditions to write for a node without heartbeats. Skip those that are already Unknown."""
+    """Return the conditions to set to Unknown on a node whose heartbeats have stopped.
+
+    Conditions that are already Unknown are left out.
+    """
     bodies: list[dict[str, str | None]] = []
     for type_ in _FROM_KUBELET:
         old = find(node.status.conditions, type_)
@@ -112,9 +115,10 @@ def has_no_execute(node: Node, keys: Iterable[str] = (NOT_READY, UNREACHABLE)) -
 
 
 def with_no_execute(node: Node, key: str | None, now: datetime) -> tuple[Taint, ...]:
-    """Return the node's taints with the NoExecute taint `key`, which is `not-ready` or `unreachable`.
+    """Return the node's taints, with the NoExecute taint `key` added.
 
-    The other of these two taints is removed. If `key` is None, both are removed.
+    `key` is the key of the `not-ready` or the `unreachable` taint. The other of these two taints is removed. If `key`
+    is None, both are removed.
     """
     keep = [
         taint

@@ -1,8 +1,8 @@
 """The node lifecycle controller: marks nodes without heartbeats as Unknown, and maintains the nodes' taints.
 
-NoSchedule taints for readiness, pressure and cordons are updated immediately. A periodic check adds NoExecute taints to
-one node per zone at a time, more slowly in an unhealthy zone. While no node in the cluster is ready, the check removes
-all of these NoExecute taints (B145).
+NoSchedule taints for readiness, pressure and cordons are updated immediately. NoExecute taints are added by a periodic
+check, to one node at a time in each zone, and more slowly in an unhealthy zone. If no node in the cluster is ready, the
+check removes all of these NoExecute taints (B145).
 """
 
 import asyncio
@@ -32,7 +32,7 @@ _logger = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _Zone:
-    """A failure domain: its state, the nodes waiting for a NoExecute taint, and when the next one may get it."""
+    """A zone's state, its nodes that are queued for a NoExecute taint, and when the next node may be tainted."""
 
     state: ZoneState | None = None
     interval: float | None = None
@@ -70,7 +70,7 @@ class NodeController:
             group.create_task(self._monitor(), name="node-health")
 
     def _wants_taints(self, change: Change[Node]) -> bool:
-        """Whether the node's taints must change. Most changes affect only labels and annotations."""
+        """Whether the node's NoSchedule taints need an update. Most Node changes affect only labels and annotations."""
         return change.new is not None and node_health.no_schedule_taints(change.new, self._clock.now()) is not None
 
     async def _no_schedule(self, request: Request) -> Result:

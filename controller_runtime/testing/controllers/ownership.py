@@ -48,8 +48,8 @@ class State(Enum):
 class Fate:
     """What the garbage collector does with one object.
 
-    `drop` lists the UIDs of the owner references to remove. `delete` is the propagation policy if the object is to be
-    deleted. With `unblock`, `blockOwnerDeletion` is first turned off in the object's owner references.
+    `drop` lists the UIDs of the owner references to remove. If `delete` is set, the object is deleted with that
+    propagation policy. If `unblock` is set, `blockOwnerDeletion` is first turned off in the object's owner references.
     """
 
     drop: tuple[str, ...] = ()
@@ -59,11 +59,12 @@ class Fate:
 
 
 def fate(item: Item, states: dict[str, State], dependents: Iterable[Item]) -> Fate:
-    """Decide what to do with an object that is not being deleted, given the states of its owners by UID.
+    """Decide what the garbage collector does with an object that is not being deleted yet.
 
-    If any owner is `SOLID` (it exists and is not waiting for its dependents), keep the object and drop its references
-    to missing or waiting owners. Otherwise delete the object. Use foreground deletion if an owner is waiting and the
-    object has dependents of its own.
+    The decision depends on the `State` of each owner, given by UID. An owner is `SOLID` if it exists and is not being
+    deleted in the foreground. If any owner is `SOLID`, keep the object and drop its references to owners that are not.
+    Otherwise delete the object. That deletion is in the foreground if an owner is `WAITING` and the object has
+    dependents of its own.
     """
     of = {state: tuple(owner.uid for owner in item.owners if states[owner.uid] is state) for state in State}
     if not item.owners:
@@ -82,7 +83,10 @@ def fate(item: Item, states: dict[str, State], dependents: Iterable[Item]) -> Fa
 
 @dataclass(slots=True)
 class Graph:
-    """All known objects by UID, and their dependents. `put` and `remove` return the UIDs to requeue."""
+    """The graph of all known objects and their dependents, by UID.
+
+    `put` and `remove` return the UIDs of the objects that the garbage collector must check again.
+    """
 
     items: dict[str, Item] = field(default_factory=dict)
     _dependents: dict[str, dict[str, None]] = field(default_factory=dict)
@@ -92,7 +96,7 @@ class Graph:
         return [self.items[child] for child in self._dependents.get(uid, ())]
 
     def blockers(self, uid: str) -> list[Item]:
-        """The dependents for which a foreground deletion of the owner waits."""
+        """Return the dependents that must be gone before the owner's foreground deletion can finish."""
         return [
             child
             for child in self.dependents(uid)

@@ -21,7 +21,10 @@ _logger = logging.getLogger(__name__)
 
 
 def surplus(pods: Iterable[Pod], limit: int) -> list[Pod]:
-    """Return the finished pods above the limit: evicted ones first, then the oldest. A limit of 0 is unlimited."""
+    """Return the finished pods to delete so that at most `limit` remain.
+
+    Evicted pods are chosen first, then the oldest pods. A limit of 0 means no limit.
+    """
     finished = [pod for pod in pods if pod.finished]
     if limit <= 0 or len(finished) <= limit:
         return []
@@ -32,14 +35,17 @@ def surplus(pods: Iterable[Pod], limit: int) -> list[Pod]:
 
 
 class Quarantine:
-    """The missing nodes that pods refer to, and since when they have been missing."""
+    """Tracks the nodes that pods are bound to but that do not exist, and since when each node has been missing."""
 
     def __init__(self, seconds: float) -> None:
         self._delay = timedelta(seconds=seconds)
         self._since: dict[str, datetime] = {}
 
     def over(self, missing: Iterable[str], now: datetime) -> list[str]:
-        """Return the nodes that have been missing for the whole delay. The delay starts over if a node reappears."""
+        """Return the nodes that have been missing long enough for their pods to be deleted.
+
+        If a node reappears, its waiting time is reset.
+        """
         names = set(missing)
         self._since = {name: self._since.get(name, now) for name in sorted(names)}
         return [name for name, since in self._since.items() if now - since >= self._delay]
@@ -68,7 +74,10 @@ class PodGarbageCollector:
             await self._clock.sleep(self._settings.pod_garbage_seconds)
 
     async def _unwanted(self) -> list[tuple[Pod, str]]:
-        """Return the pods to delete, each with the message of its `DisruptionTarget` condition or ""."""
+        """Return the pods to delete.
+
+        Each comes with the message for its `DisruptionTarget` condition, or "" for none.
+        """
         found = [(pod, "") for pod in surplus(self._pods.values(), self._settings.finished_pods)]
         for pod in self._pods.values():
             if pod.metadata.deletion_timestamp is None:

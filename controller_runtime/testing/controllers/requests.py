@@ -43,9 +43,10 @@ class Requests:
         propagation: Propagation | None = None,
         grace_period_seconds: int | None = None,
     ) -> None:
-        """Delete the object with that UID. It is not an error if it is gone or was replaced.
+        """Delete the object with this UID.
 
-        Raises Conflict only if `resource_version` was given and the object has changed.
+        It is not an error if the object is gone, or was replaced by another object with the same name. Raises Conflict
+        only if `resource_version` was given and the object has changed.
         """
         try:
             raw = await self.client.delete(
@@ -81,9 +82,9 @@ class Requests:
         *,
         subresource: str | None = None,
     ) -> T | None:
-        """Patch the object. If it is gone, remove it from the store and return None.
+        """Patch the object. If the object is gone, remove it from the informer's cache and return None.
 
-        Raises Conflict if the UID or version in the body is not the object's.
+        Raises Conflict if the UID or resourceVersion in `body` does not match the object.
         """
         try:
             raw = await self.client.patch(
@@ -99,7 +100,7 @@ class Requests:
 
 
 def version_of(raw: bytes) -> str:
-    """Return the resourceVersion of a response, the precondition for the next write."""
+    """Return the resourceVersion in a response, for use as the precondition of the next write."""
     return msgspec.json.decode(raw, type=_Answer).metadata.resource_version
 
 

@@ -34,7 +34,7 @@ class Meta(ObjectMeta, frozen=True, gc=False, rename="camel"):
 
 
 class Anything(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """Any object, of which only the metadata matters."""
+    """An object of any kind. Only its metadata is decoded."""
 
     metadata: Meta
 
@@ -147,7 +147,7 @@ class Pod(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class OnExitCodes(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A rule's requirement of exit codes."""
+    """The `onExitCodes` requirement of a pod failure policy rule."""
 
     operator: str = "In"
     values: tuple[int, ...] = ()
@@ -155,7 +155,7 @@ class OnExitCodes(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class OnPodCondition(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A rule's requirement of one pod condition."""
+    """One `onPodConditions` entry of a pod failure policy rule."""
 
     type: str = ""
     status: str = "True"
@@ -187,7 +187,7 @@ _template = msgspec.json.Decoder(_Template)
 
 
 class JobSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A Job's spec. `template` stays encoded until a pod is created from it."""
+    """A Job's spec. `template` is kept as raw JSON until a pod is created from it."""
 
     template: msgspec.Raw = msgspec.Raw(b"{}")
     parallelism: int = 1
@@ -289,7 +289,7 @@ class LeaseSpec(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class Lease(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """A node's heartbeat."""
+    """A Lease, which a kubelet renews as its node's heartbeat."""
 
     metadata: Meta
     spec: LeaseSpec = LeaseSpec()
@@ -345,10 +345,10 @@ class Budget(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 def find(conditions: tuple[Condition, ...], type_: str) -> Condition | None:
-    """The condition of that type."""
+    """Return the condition with this type, or None."""
     return next((condition for condition in conditions if condition.type == type_), None)
 
 
 def controller_of(meta: Meta) -> Owner | None:
-    """The owner that is the controller."""
+    """Return the owner reference that has `controller: true`, or None."""
     return next((each for each in meta.owner_references if each.controller), None)

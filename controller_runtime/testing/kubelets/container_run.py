@@ -1,7 +1,7 @@
 """One container of a simulated pod: its actual state, and the state that its kubelet has reported.
 
-A real kubelet polls its runtime about once a second. A container that starts and ends between two polls is never
-reported as running. Between polls, the status is out of date. `shown` is the status from the last poll.
+A real kubelet polls its container runtime about once a second, so the reported state can be out of date. A container
+that starts and ends between two polls is never reported as running. `shown` is the state from the last poll.
 """
 
 import functools
@@ -35,7 +35,7 @@ class Termination(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""
 
     def render(self, offset: float, container_id: str) -> dict[str, Any]:
-        """The `terminated` state of the API."""
+        """Return this termination as the `terminated` field of a container status."""
         body: dict[str, Any] = {
             "exitCode": self.exit_code,
             "reason": self.reason,
@@ -65,7 +65,7 @@ class ContainerRun:
     """When the kubelet next polls this container. It is infinity if the kubelet has already seen the current state."""
     retry_at: float = 0.0
     back_off: float = 0.0
-    """The backoff to use for the next restart. The restart that is already scheduled uses `delay`."""
+    """The delay for the next restart that will be scheduled. A restart that is already scheduled uses `delay`."""
     delay: float = 0.0
     restarts: int = 0
     pull_failures: int = 0
@@ -127,5 +127,5 @@ def _second(whole: int) -> str:
 
 
 def timestamp(seconds: float) -> str:
-    """Unix seconds as the API writes times: UTC, whole seconds."""
+    """Format a Unix time as a Kubernetes timestamp: UTC, whole seconds."""
     return _second(int(seconds))

@@ -15,7 +15,7 @@ _REFERENCE: Final = re.compile(
 
 @lru_cache(maxsize=1024)
 def is_image(reference: str) -> bool:
-    """Whether a container runtime can parse the reference. An empty one is accepted, for tests."""
+    """Whether a container runtime can parse the image reference. An empty reference is accepted, for tests."""
     return not reference or _REFERENCE.fullmatch(reference) is not None
 
 

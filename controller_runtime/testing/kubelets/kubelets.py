@@ -1,7 +1,7 @@
-"""Runs the pod state machines of all nodes, with one pod watch, one heap of timers and a few writers.
+"""Simulates the kubelets of all nodes, using one pod watch, one heap of timers and a few tasks that write statuses.
 
-A pod change or a timer calls `PodRun.advance` synchronously. If the status changed, the pod is queued for a write.
-Changes that occur while the pod's previous write is in progress are merged into one write, as in a real kubelet.
+A pod change or a timer calls `PodRun.advance` synchronously. If the pod's status changed, the pod is queued for a
+write. Changes that occur while the pod's previous write is in progress are merged into one write, as in a real kubelet.
 """
 
 import asyncio
@@ -64,10 +64,12 @@ class Kubelets:
     ) -> None:
         """Create the kubelets. An event loop must be running.
 
-        A `namespace` of None serves all namespaces. A period of 0 disables heartbeats.
+        If `namespace` is None, the kubelets run pods in all namespaces. A heartbeat period of 0 disables that
+        heartbeat.
 
-        All nodes share the tasks that write pod statuses, so under load all status changes of a pod may be merged into
-        one write. That puts less load on the API server than real kubelets would. `every_status` disables the merging.
+        All nodes share the tasks that write pod statuses. Under load, all status changes of a pod may therefore be
+        merged into one write, which puts less load on the API server than real kubelets would. Set `every_status` to
+        write each change separately.
         """
         clock = clock or SystemClock()
         self._first_nodes = tuple(nodes)
@@ -89,9 +91,9 @@ class Kubelets:
         self._reports: dict[str, StatusReport] = {}
         self._finished: set[str] = set()
         self._leftovers: dict[str, Pod] = {}
-        """Pods that a previous kubelet process started and that must be resumed or, if finished, deleted.
+        """The pods that a previous kubelet process started, by UID.
 
-        Keyed by UID.
+        Each must be resumed, or deleted if it has finished.
         """
         self._attempts: dict[str, int] = {}
         self._timers = Timers(self._fire)
@@ -110,7 +112,7 @@ class Kubelets:
 
     @property
     def rules(self) -> Sequence[Rule]:
-        """The rules in force; see `set_rules`."""
+        """The current rules for the behaviour of containers. Change them with `set_rules`."""
         return self._rules.rules
 
     def never_applied(self) -> list[Rule]:
@@ -125,13 +127,16 @@ class Kubelets:
         self._rules.replace(rules)
 
     def let_end(self, cr: str) -> None:
-        """Make the hanging containers of the NodeWright named `cr` succeed now."""
+        """Make the containers that a `hang` rule keeps running succeed now, for the NodeWright named `cr`."""
         for run in [run for run in self._runs.values() if run.labels.cr == cr]:
             run.let_end(self._loop.time())
             self._fire(run.uid)
 
     async def run(self) -> None:
-        """Serve until cancelled. Nothing is deleted at the end, so the nodes look as if their kubelets stopped."""
+        """Run the kubelets until cancelled.
+
+        The Nodes and pods are not deleted afterwards, so the cluster looks as if the kubelets had stopped.
+        """
         try:
             async with asyncio.TaskGroup() as group:
                 self._group = group
@@ -154,21 +159,21 @@ class Kubelets:
         await self._ready.wait()
 
     async def add_node(self, name: str, template: NodeTemplate | None = None) -> None:
-        """Register another node and take over the pods that are bound to it."""
+        """Register another node, and start running the pods that are already bound to it."""
         node = await self._nodes.register(name, template or self._template)
         for pod in self._pods.store.by_index("node", name):
             self._admit(node, pod)
 
     async def delete_node(self, name: str) -> None:
-        """Delete the Node object and its containers. Its pods remain until garbage collection deletes them."""
+        """Delete the Node object and kill the node's containers. The Pod objects remain until garbage collection."""
         node = await self._nodes.delete(name)
         for uid in list(node.pods):
             self._drop(uid, vanish=True)
 
     async def down(self, name: str, *, mark_unknown: bool = False) -> None:
-        """Stop the kubelet: no heartbeats, pod status or new containers.
+        """Stop the node's kubelet, so that it sends no heartbeats, reports no pod status and starts no containers.
 
-        `mark_unknown` sets Ready to Unknown, as the node controller would.
+        With `mark_unknown`, also set the node's Ready condition to Unknown, as the node controller would.
         """
         node = self._node(name)
         node.up = False
@@ -194,7 +199,7 @@ class Kubelets:
         await self.up(name)
 
     async def reboot(self, name: str, *, seconds: float | None = None) -> None:
-        """Kill the containers immediately.
+        """Reboot the node, killing its containers immediately.
 
         The node returns with a new boot ID after `seconds` (default `Timing.boot_seconds`).
         """

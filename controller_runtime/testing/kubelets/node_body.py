@@ -36,7 +36,7 @@ class NodeTemplate:
     )
     kubelet_version: str = "v1.36.3"
     endpoint: tuple[str, int] | None = None
-    """The address and port from which the API server reads logs. Without one the node has a made-up address."""
+    """The address and port from which the API server reads container logs. If None, the node gets a made-up address."""
 
 
 def new_boot_id() -> str:
@@ -105,7 +105,7 @@ def ready_condition(status: str, why: tuple[str, str], *, now: float) -> dict[st
 
 
 def heartbeat(now: float) -> bytes:
-    """Return the strategic merge patch of a heartbeat. It is the same for all nodes within one second."""
+    """Return the strategic merge patch for a node heartbeat. The patch depends only on `now`, not on the node."""
     stamp = timestamp(now)
     types = [*(name for name, _, _ in PRESSURES), "Ready"]
     return _encode({"status": {"conditions": [{"type": name, "lastHeartbeatTime": stamp} for name in types]}})

@@ -56,7 +56,7 @@ class Power(Enum):
 
 @dataclass(slots=True, eq=False)
 class SimulatedNode:
-    """One node. While `up` is false, it writes nothing and its pods make no progress."""
+    """One simulated node. While `up` is False, its kubelet writes nothing and its pods make no progress."""
 
     name: str
     address: str
@@ -65,17 +65,17 @@ class SimulatedNode:
     up: bool = True
     registered: bool = False
     pods: set[str] = field(default_factory=set)
-    """UIDs of the pods it runs."""
+    """The UIDs of the pods that the node runs."""
     power: Power = Power.ON
-    """Whether the machine is powered on. The kubelet can be `up` only while it is."""
+    """Whether the machine is powered on. `up` can be True only on a machine that is powered on."""
     images: NodeImages = field(default_factory=NodeImages)
 
 
 class Nodes:
-    """All simulated nodes, and the loop of their heartbeats.
+    """Registers all simulated nodes and sends their heartbeats.
 
-    A deleted Node object is recreated only when the node boots, because a kubelet registers at startup. Until that
-    boot, the node sends no heartbeats. Its pods keep running until they are deleted.
+    A kubelet registers its node only at startup. So if a Node object is deleted, it is not recreated until the node
+    boots again. Until then the node sends no heartbeats, and its pods keep running unless they are deleted.
     """
 
     def __init__(self, client: Client, *, heartbeat_seconds: float, lease_seconds: float, offset: float) -> None:
@@ -98,9 +98,10 @@ class Nodes:
         return self._nodes.get(name)
 
     async def register(self, name: str, template: NodeTemplate) -> SimulatedNode:
-        """Create the Node object, or reuse an existing one with its boot ID, as a restarted kubelet does.
+        """Start simulating a node, and create its Node object.
 
-        Raises ValueError if the node is already simulated, and ApiError or TransportError if a request fails.
+        If the Node object already exists, keep the object and its boot ID, as a restarted kubelet does. Raises
+        ValueError if the node is already simulated, and ApiError or TransportError if a request fails.
         """
         if name in self._nodes:
             raise ValueError(f"node {name} is simulated already")
@@ -128,7 +129,7 @@ class Nodes:
     async def patch_ready(
         self, node: SimulatedNode, status: str, why: tuple[str, str], *, boot_id: str | None = None
     ) -> None:
-        """Write the Ready condition, and the boot ID with it."""
+        """Write the node's Ready condition. If `boot_id` is given, write it in the same patch."""
         body = status_patch(status, why, now=self._now(), boot_id=boot_id)
         await self._client.patch(NODE, node.name, body, PatchType.STRATEGIC, subresource="status")
 

@@ -1,8 +1,9 @@
 """One pod on a simulated node, as a pure state machine driven by time.
 
-`advance(now)` does everything that is due, and `wake_at` says when to call it again. `revision` increases with each
-change that a real kubelet would report. It does no I/O and reads no clock, so tests of kubelet behaviour take
-microseconds. `kubelets.kubelets` supplies time and writes, and `pod_status` renders the status.
+`advance(now)` makes all state changes that are due, and `wake_at` says when to call `advance` again. `revision`
+increases with each change that a real kubelet would report. This module does no I/O and reads no clock, so tests of
+kubelet behaviour take microseconds. `kubelets.kubelets` supplies the time and sends the API writes, and `pod_status`
+renders the status.
 """
 
 from collections.abc import Callable, Iterator
@@ -28,9 +29,10 @@ Recorder = Callable[["PodRun", Event, ContainerRun | None, str, float], None]
 
 
 class PodRun:
-    """The run of one pod.
+    """The state of one pod and its containers on a simulated node.
 
-    A container starts only after all init containers before it succeeded, and not while the pod is stopping.
+    A container starts only after all init containers before it have succeeded. No container starts while the pod is
+    stopping.
     """
 
     def __init__(
@@ -102,7 +104,7 @@ class PodRun:
 
     @property
     def attempts(self) -> int:
-        """The number of attempts in this pod: one, plus one for each container restart."""
+        """The number of attempts made in this pod: one more than the highest restart count of its containers."""
         return 1 + max((run.restarts for run in self.containers), default=0)
 
     def advance(self, now: float) -> None:
@@ -134,7 +136,8 @@ class PodRun:
     def lose_containers(self, now: float) -> None:
         """End all running containers because the node rebooted or lost power.
 
-        A pod that has `restartPolicy: Never` or is being stopped ends. Any other pod restarts from its first container.
+        The pod ends if it has `restartPolicy: Never` or is being stopped. Otherwise the pod restarts from its first
+        container.
         """
         if self.acknowledged_at is None or self.ended:
             return
@@ -151,7 +154,7 @@ class PodRun:
             run.phase, run.retry_at, run.back_off = Phase.WAITING, now, 0.0
 
     def let_end(self, now: float) -> None:
-        """Make the hanging containers succeed now. Call `advance` afterwards."""
+        """Make the containers that a `hang` rule keeps running succeed now. Call `advance` afterwards."""
         for run in self.containers:
             if run.phase is Phase.RUNNING and run.outcome.kind is Kind.HANG:
                 run.outcome, run.ends_at = Outcome(kind=Kind.REBOOT if self._reboots(run) else Kind.SUCCEED), now

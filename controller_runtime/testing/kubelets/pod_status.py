@@ -1,7 +1,7 @@
-"""Renders a pod's status as a kubelet writes it, and the smallest patch from the previous write.
+"""Builds a pod's status as a kubelet writes it, and the smallest patch that updates the last written status.
 
-The API server's strategic merge matches conditions by type and replaces container statuses as a list. A patch therefore
-contains only the conditions that changed.
+In a strategic merge patch, the API server merges conditions by type, but replaces a list of container statuses as a
+whole. A patch therefore needs only the conditions that changed.
 """
 
 from collections import deque
@@ -31,19 +31,19 @@ class StatusReport:
 
     @property
     def is_behind(self) -> bool:
-        """Whether a queued patch has yet to be written."""
+        """Whether any patch from `queue` has not been written yet."""
         return bool(self._queued)
 
     def queue(self, now: float) -> None:
-        """Queue the current state as its own patch, so that it is not merged with later ones."""
+        """Queue a patch for the pod's current status, so that this status is not merged with later changes."""
         if (body := self._news(now)) is not None:
             self._queued.append(body)
 
     def patch(self, now: float) -> bytes | None:
-        """Return the next status patch to send, and treat it as written from now on.
+        """Return the next status patch to send, and assume from now on that it was written.
 
-        Queued patches come first, oldest first. After them comes a patch to the current state, or None if nothing
-        changed.
+        Patches from `queue` are returned first, oldest first. If none is queued, return a patch to the pod's current
+        status, or None if the status has not changed.
         """
         return self._queued.popleft() if self._queued else self._news(now)
 
@@ -61,13 +61,13 @@ class StatusReport:
         return _encode({"metadata": {"uid": self._run.uid}, "status": body})
 
     def forget(self) -> None:
-        """Make the next patch send the whole status, because the last one may have been lost."""
+        """Make the next patch send the whole status, because the previous patch may have been lost."""
         self._written = {}
         self._conditions = {}
         self._queued.clear()
 
     def repeat_conditions(self) -> None:
-        """Make the next patch resend all conditions, because another writer changed one."""
+        """Make the next patch resend all conditions, because another client changed a condition."""
         self._overwritten = True
 
     def _changed_conditions(self, stamp: str) -> list[Status]:
@@ -126,7 +126,7 @@ def phase_of(run: PodRun) -> str:
 
 
 def conditions_of(run: PodRun) -> list[Status]:
-    """The kubelet's conditions without their transition times."""
+    """Return the pod conditions that the kubelet sets, without their transition times."""
     if run.acknowledged_at is None or run.refusal is not None:
         return []
     phase = phase_of(run)

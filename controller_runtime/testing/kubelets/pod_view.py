@@ -1,7 +1,7 @@
 """The fields of Pods and ConfigMaps that a simulated kubelet reads from its watches.
 
-Container statuses are omitted, because the kubelet writes them. Only a restarted kubelet reads them back, with a GET
-(`LivePod`).
+Container statuses are omitted, because the kubelet wrote them itself. Only a restarted kubelet needs to read them, and
+it uses a GET for that (`LivePod`).
 """
 
 import base64
@@ -78,7 +78,7 @@ class PodCondition(msgspec.Struct, frozen=True, gc=False):
 
 
 class PodStatus(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """The fields that distinguish a new pod from one that a kubelet has acknowledged."""
+    """The status fields that show whether a kubelet has already acknowledged the pod."""
 
     phase: str = "Pending"
     start_time: str | None = None
@@ -100,13 +100,13 @@ class ConfigMap(msgspec.Struct, frozen=True, gc=False, rename="camel"):
 
 
 class Running(msgspec.Struct, frozen=True, rename="camel"):
-    """A running state."""
+    """The `running` state of a container."""
 
     started_at: str | None = None
 
 
 class Terminated(msgspec.Struct, frozen=True, rename="camel"):
-    """A terminated state."""
+    """The `terminated` state of a container."""
 
     exit_code: int = 0
     reason: str = ""
@@ -130,7 +130,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class LiveStatus(msgspec.Struct, frozen=True, rename="camel"):
-    """The status from which a restarted kubelet resumes."""
+    """A pod's status as stored on the API server. A restarted kubelet resumes the pod from this status."""
 
     phase: str = "Pending"
     start_time: str | None = None
@@ -172,7 +172,10 @@ _package_decoder = msgspec.json.Decoder(_PackageAnnotation)
 
 
 def labels_of(pod: Pod) -> Labels:
-    """Read labels and annotations; a malformed package annotation reads as an empty package."""
+    """Read the pod's Job, NodeWright, package and stage from its labels and annotations.
+
+    If the package annotation is malformed, the package is empty.
+    """
     labels, annotations = pod.metadata.labels, pod.metadata.annotations
     try:
         package = _package_decoder.decode(annotations.get(PREFIX + "package", "{}"))
@@ -189,7 +192,10 @@ def labels_of(pod: Pod) -> Labels:
 
 
 def pulled_package(container: str) -> str:
-    """Return the package whose image this pull container uses, or "" for an agent image."""
+    """Return the package whose image is pulled by this container of an image pull pod.
+
+    Return "" if the container pulls an agent image.
+    """
     return container.removeprefix("pull-").rstrip("-0123456789") if container.startswith("pull-") else ""
 
 
@@ -205,7 +211,10 @@ def marked_not_ready(pod: Pod) -> bool:
 
 
 def asks_for_reboot(args: tuple[str, ...]) -> bool:
-    """Whether an interrupt container's last argument (base64 JSON, CON-19) is a `node_restart`."""
+    """Whether an interrupt container requests a reboot.
+
+    It does if its last argument, which is base64-encoded JSON, has the type `node_restart` (CON-19).
+    """
     try:
         return bool(args) and msgspec.json.decode(base64.b64decode(args[-1]), type=_Interrupt).type == "node_restart"
     except (binascii.Error, ValueError):  # msgspec's errors are ValueErrors

@@ -34,7 +34,10 @@ class Reboots:
         self._booted = booted
 
     async def requested(self, node: SimulatedNode, outcome: Outcome) -> None:
-        """Carry out the reboot that a container asked for, as its outcome describes it."""
+        """Carry out a reboot that a container requested.
+
+        `outcome` sets the shutdown delay and whether the node boots.
+        """
         if outcome.shutdown_seconds is not None and not await self._same_boot_after(node, outcome.shutdown_seconds):
             return
         if outcome.kind is Kind.NEVER_BOOT:
@@ -43,7 +46,7 @@ class Reboots:
             await self.reboot(node)
 
     async def reboot(self, node: SimulatedNode, *, seconds: float | None = None) -> None:
-        """Go down now and boot after `seconds`. Does nothing to a machine that is already down."""
+        """Power the node off now, and boot it after `seconds`. Do nothing if the node is already off."""
         away = self._timing.boot_seconds / self._timing.speed if seconds is None else seconds
         if self._power_off(node) and await self._same_boot_after(node, away):
             await self.power_on(node)
@@ -54,7 +57,7 @@ class Reboots:
             return
         node.power = Power.BOOTING
         try:
-            await persist(lambda: self._nodes.boot(node), f"the boot of {node.name}")
+            await persist(lambda: self._nodes.boot(node), f"booting node {node.name}")
         finally:
             node.power = Power.ON
         self._booted(node)
@@ -69,7 +72,8 @@ class Reboots:
     async def _stay_off(self, node: SimulatedNode) -> None:
         """Power the node off permanently, and set its Ready condition to Unknown after `Timing.silence_seconds`.
 
-        The node controller cannot be relied on for that, because heartbeats may be disabled in a simulation.
+        Normally the node controller sets that condition when heartbeats stop, but a simulation may run without
+        heartbeats.
         """
 
         async def mark_unknown() -> None:
@@ -81,7 +85,7 @@ class Reboots:
 
         silence = self._timing.silence_seconds / self._timing.speed
         if self._power_off(node) and await self._same_boot_after(node, silence):
-            await persist(mark_unknown, f"the silence of {node.name}")
+            await persist(mark_unknown, f"marking node {node.name} as Unknown")
 
     async def _same_boot_after(self, node: SimulatedNode, seconds: float) -> bool:
         """Wait for `seconds`. Return False if the node was deleted or has booted during the wait."""

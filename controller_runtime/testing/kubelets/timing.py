@@ -1,4 +1,4 @@
-"""The durations of a simulated kubelet, its causes for stopping a pod, and the resulting exit codes."""
+"""The timings of a simulated kubelet, the reasons why it stops a pod, and the resulting exit codes."""
 
 import math
 from collections.abc import Callable
@@ -14,21 +14,26 @@ KILLED, TERMINATED_BY_SIGNAL, LOST = 137, 143, 255
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timing:
-    """The durations of a simulated kubelet, in seconds.
+    """The timings of a simulated kubelet, in seconds.
 
-    The kubelet's own delays are divided by `speed`. The run times of containers and the deadlines of pods are not.
+    The kubelet's own delays are divided by `speed`. `speed` does not affect the run times of containers or the
+    deadlines of pods.
     """
 
     step_seconds: float = 0.2
     """How long a container runs when no rule says otherwise."""
     step_of: Callable[[Step], float] | None = None
-    """Returns the run time of each container. It overrides `step_seconds`."""
+    """An optional function that returns the run time of each container. It overrides `step_seconds`."""
     pull_of: Callable[[str, str], float] | None = None
-    """Returns how long a node takes to pull an image of a NodeWright's pod. If unset, pulls are instant."""
-    look_seconds: float = 1.0
-    """The delay until a container is reported as running (the PLEG period).
+    """An optional function that returns how long a node takes to pull an image for a NodeWright's pod.
 
-    A container that ends sooner is never reported as running.
+    Without this function, pulls are instant.
+    """
+    look_seconds: float = 1.0
+    """The delay until the kubelet notices a started container and reports it as running.
+
+    This models how often a real kubelet polls its container runtime. A container that ends sooner is never reported as
+    running.
     """
     terminate_seconds: float = 0.1
     """How long a container takes to end after SIGTERM."""
@@ -38,7 +43,7 @@ class Timing:
     boot_seconds: float = 1.0
     """How long a node is down when it reboots."""
     silence_seconds: float = 50.0
-    """How long a node that never boots again is still shown as Ready.
+    """How long a node keeps its Ready status after it is powered off permanently.
 
     This models the node controller's grace period.
     """

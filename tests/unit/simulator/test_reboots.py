@@ -113,5 +113,5 @@ async def test_rules_about_reboots_leave_other_containers_alone(rule: str) -> No
 
 @pytest.mark.parametrize("rule", [":never_boot=soon", ":slow_shutdown=-1"])
 def test_a_shutdown_that_is_no_duration_is_rejected(rule: str) -> None:
-    with pytest.raises(ValueError, match="the seconds of the shutdown must be a number"):
+    with pytest.raises(ValueError, match="the shutdown duration must be a number"):
         parse_rule(rule)

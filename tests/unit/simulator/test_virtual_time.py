@@ -50,7 +50,7 @@ def test_there_are_no_threads() -> None:
     async def main() -> None:
         await asyncio.to_thread(print)
 
-    with pytest.raises(RuntimeError, match="no threads"):
+    with pytest.raises(RuntimeError, match="threads are not supported"):
         run_virtually(main)
 
 

@@ -23,7 +23,10 @@ def age(moment: datetime | None, now: datetime) -> str:
 
 
 def duration(seconds: float) -> str:
-    """Format a duration as kubectl does: `3m20s`, but `45m`. A negative duration gives `<invalid>`."""
+    """Format a duration as kubectl does, with less precision for longer durations: `3m20s`, `45m`, `2d3h`.
+
+    A negative duration gives `<invalid>`.
+    """
     whole = int(seconds)
     if whole < -1:
         return "<invalid>"

@@ -1,9 +1,11 @@
 """Implements server-side apply, and maintains `metadata.managedFields` for all writes.
 
-The steps are those of Kubernetes: merge the applied object into the live one, remove the fields that this manager no
-longer applies and no other manager owns, then find whose fields changed. `typed_objects.py` walks the objects according
-to `merge_schema.py`, and `last_applied.py` adds the special case of the manager `kubectl`. Field sets are not converted
-between API versions.
+An apply has the same three steps as in Kubernetes. First, the applied object is merged into the live object. Second,
+fields that the field manager no longer applies are removed, unless another manager owns them. Third, the changed fields
+are compared with the fields that other managers own.
+
+`typed_objects.py` walks the objects according to `merge_schema.py`, and `last_applied.py` adds the special case of the
+manager `kubectl`. Field sets are not converted between API versions.
 """
 
 from collections.abc import Mapping
@@ -40,7 +42,10 @@ from controller_runtime.testing.api_server.objects.typed_objects import (
 from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, same
 
 MOST_UPDATERS: Final = 10
-"""The maximum number of Update entries in `managedFields`. The oldest are merged into `ancient-changes`."""
+"""The maximum number of Update entries in `managedFields`.
+
+Above this number, the oldest entries are merged into one entry whose manager is `ancient-changes`.
+"""
 _ANCIENT: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _SELF: Final = "current-operation"
@@ -58,7 +63,7 @@ _SERVERS_OWN: Final = (
 _UNOWNED: Final[FieldSet] = frozenset(
     {("f:apiVersion",), ("f:kind",), ("f:metadata",), *(("f:metadata", field_element(name)) for name in _SERVERS_OWN)}
 )
-"""The fields that no manager owns."""
+"""The fields that a field manager can never own."""
 
 
 class ApplyError(Exception):
@@ -72,7 +77,10 @@ class ApplyError(Exception):
 
 @dataclass(frozen=True)
 class Conflict:
-    """A field that another manager owns. The manager is formatted as in Kubernetes' messages."""
+    """A field that an apply would change but that another field manager owns.
+
+    The manager's name is formatted as in Kubernetes' error messages.
+    """
 
     manager: str
     field: str
@@ -80,12 +88,12 @@ class Conflict:
 
     @property
     def message(self) -> str:
-        """The message of the `Status` cause, whose reason is FieldManagerConflict."""
+        """The message for this conflict in `details.causes` of the error response (reason FieldManagerConflict)."""
         return f"conflict with {self.manager}"
 
 
 class ApplyConflict(Exception):  # noqa: N818 - named after what Kubernetes calls it
-    """The apply changes fields of other managers and is not forced: 409, reason Conflict."""
+    """An apply without `force` would change fields that other field managers own: 409, reason Conflict."""
 
     status = 409
 
@@ -151,7 +159,10 @@ class _Write:
     reset: frozenset[str] = field(default_factory=frozenset)
 
     def owned(self, fields: set[FieldPath] | FieldSet) -> FieldSet:
-        """Return `fields` without those that this write cannot change, and that its manager therefore cannot own."""
+        """Return the subset of `fields` that the field manager of this write can own.
+
+        A manager cannot own a field that the write cannot change, such as `spec` in a write to the status subresource.
+        """
         if not self.reset:
             return frozenset(fields)
         return frozenset(path for path in fields if path[0] not in self.reset)
@@ -241,13 +252,14 @@ def update_managers(
     schema: MergeSchema,
     now: datetime,
 ) -> JsonObject:
-    """Return `after` with `managedFields` updated for a create, update or patch by this manager.
+    """Return `after` with `managedFields` updated for a create, update or patch by this field manager.
 
-    `before` is None for a create. If the request has its own `managedFields` and is not for a subresource, the update
-    starts from those entries. Otherwise it starts from the live entries. Sending `[{}]` clears the managed fields of an
-    existing object until the next apply. The manager's `time` changes only if the manager gains a field.
+    `before` is None for a create. The update normally starts from the `managedFields` of the live object. If the
+    request includes its own `managedFields` and is not for a subresource, the update starts from those instead. Sending
+    `[{}]` clears the managed fields of an existing object until the next apply. The `time` in the manager's entry
+    changes only if the manager gains a field.
 
-    Raises ValueError for an operation other than Update, since `apply` does its own tracking.
+    Raises ValueError for an operation other than Update, because `apply` updates `managedFields` itself.
     """
     if operation != "Update":
         raise ValueError(f"update_managers records updates, not {operation!r}; apply() records its own.")
@@ -282,13 +294,16 @@ def apply(
     subresource: str = "",
     api_version: str,
 ) -> JsonObject:
-    """Return the result of applying `applied` to `live` (None for a create). The caller sets defaults.
+    """Return the result of a server-side apply of `applied` to `live`. `live` is None for a create.
 
-    Server-set metadata is kept from `live`, except an applied `resourceVersion` or `uid`, which the caller checks as a
-    precondition. As on a real server, a map or list in a custom resource becomes null when it loses its last entry.
-    Validation rejects that null unless the field is nullable or has a default. If only the managed fields change, the
-    manager's existing entry keeps its timestamp, and a new entry gets no timestamp. Raises `ApplyConflict` unless
-    forced, and `ApplyError` for an invalid object.
+    The caller must set defaults in the result. Metadata that the server sets is copied from `live`. The exceptions are
+    a `resourceVersion` or `uid` in `applied`, which the caller must check as preconditions.
+
+    As on a real server, a map or list in a custom resource becomes null when its last entry is removed. Validation
+    rejects that null unless the field is nullable or has a default. If the apply changes only `managedFields`, the
+    manager's existing entry keeps its timestamp, and a new entry gets no timestamp.
+
+    Raises `ApplyConflict` for a conflict that is not forced, and `ApplyError` for an invalid object.
     """
     if _metadata(applied).get("managedFields") is not None:
         raise ApplyError(400, "metadata.managedFields must be nil")
@@ -331,7 +346,10 @@ def _untypable(applied: JsonObject, problems: list[str]) -> str:
 
 
 def _kept_metadata(live: JsonObject, merged: JsonObject) -> JsonObject:
-    """Restore server-set metadata that the applied object set to null, as generated manifests do."""
+    """Restore the server-set metadata fields that the applied object set to null.
+
+    Generated manifests often contain such nulls, for example `creationTimestamp: null`.
+    """
     metadata = merged.get("metadata")
     if isinstance(metadata, dict):
         was = _metadata(live)
@@ -344,7 +362,7 @@ def _kept_metadata(live: JsonObject, merged: JsonObject) -> JsonObject:
 
 
 def _without_nulls(value: JsonValue) -> JsonValue:
-    """Drop nulls, as decoding into a Go type does."""
+    """Drop fields whose value is null, as a real API server does when it decodes a built-in kind."""
     if isinstance(value, dict):
         return {name: _without_nulls(item) for name, item in value.items() if item is not None}
     if isinstance(value, list):
@@ -353,7 +371,7 @@ def _without_nulls(value: JsonValue) -> JsonValue:
 
 
 def _pruned(merged: JsonObject, record: Record, last: Entry | None, schema: MergeSchema) -> JsonObject:
-    """Remove the fields that this manager applied last time, does not apply now, and no other manager owns."""
+    """Remove the fields that this manager applied last time but omits now, unless another manager owns them."""
     if last is None or not last.fields:
         return merged
     lasting = with_named(last.fields, schema)

@@ -14,9 +14,9 @@ _NONE: Final = "<none>"
 
 
 def _columns(*names: str, wide: Iterable[str] = (), **types: str) -> tuple[Column, ...]:
-    """Build columns by name. The columns in `wide` are shown only with `-o wide`.
+    """Build the columns with these names. The columns in `wide` are shown only with `-o wide`.
 
-    `types` gives the type of each non-string column, with `_` in place of `-` and spaces in its name.
+    `types` maps the name of each non-string column to its type. In these names, write `_` for hyphens and spaces.
     """
     hidden = set(wide)
     known = {"Name": NAME, "Age": AGE}
@@ -249,4 +249,4 @@ BUILT_IN: Final[dict[tuple[str, str], tuple[tuple[Column, ...], Callable[[JsonOb
         _priority_class,
     ),
 }
-"""Columns and cells by group and kind."""
+"""The column definitions and the function that fills a row, by API group and kind."""

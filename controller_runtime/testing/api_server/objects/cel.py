@@ -1,12 +1,14 @@
 """Evaluates the simple CEL rules of `x-kubernetes-validations` without a CEL interpreter.
 
-Supported are comparisons of a path or its size with a literal (`size(self.metadata.name) <= 50`, `self.min < 3`,
-`self.kind == "a"`) and `has(self.path)` with or without `!`, joined by `&&` and `||`.
+Two kinds of checks are supported, and can be joined by `&&` and `||`. The first compares a field or its size with a
+literal: `size(self.metadata.name) <= 50`, `self.min < 3`, `self.kind == "a"`. The second is `has(self.path)` or
+`!has(self.path)`.
 
-Other rules always pass and are listed in `StructuralSchema.ignored_rules`: parentheses, `?:`, arithmetic, comparisons
-of two paths, `oldSelf` (transition rules), macros such as `all` and `exists`, functions other than `size`, and any rule
-below a list or a map with free keys. `messageExpression` (the plain message is used), `optionalOldSelf` and `reason`
-are not supported.
+All other rules always pass, and are listed in `StructuralSchema.ignored_rules`. These are rules that use parentheses,
+`?:`, arithmetic, a comparison of two fields, `oldSelf`, macros such as `all` and `exists`, or functions other than
+`size`. Rules inside a list, or inside a map with user-defined keys, are also ignored.
+
+`optionalOldSelf` and `reason` are not supported. Nor is `messageExpression`, so the plain message is used.
 """
 
 import json

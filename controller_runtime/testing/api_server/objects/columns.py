@@ -1,4 +1,4 @@
-"""The column type of tables, and the columns that all kinds share."""
+"""Defines `Column` for the tables of `kubectl get`, and the columns that all kinds share."""
 
 from dataclasses import dataclass
 from typing import Final

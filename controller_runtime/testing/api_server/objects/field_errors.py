@@ -26,13 +26,14 @@ class ErrorType(StrEnum):
 
 @dataclass(frozen=True)
 class FieldError:
-    """An error in one field.
+    """A validation error in one field.
 
-    `str()` gives the text for the message of the `Status`. `message` gives the text for its entry in `details.causes`.
+    The error appears twice in the `Status` response. `str()` gives the text for the top-level message, and `message`
+    gives the text for the entry in `details.causes`.
     """
 
     path: str
-    """The field's path, such as `spec.packages[0].name`. It is `<nil>` where Kubernetes reports no path."""
+    """The field's path, such as `spec.packages[0].name`, or `<nil>` if Kubernetes reports this error without a path."""
     type: ErrorType
     message: str
 
@@ -53,7 +54,7 @@ def shown(value: JsonValue) -> str:
 
 
 def required(path: str) -> FieldError:
-    """The field is missing."""
+    """Return the error for a required field that is missing."""
     return FieldError(path, ErrorType.REQUIRED, "Required value")
 
 
@@ -64,28 +65,28 @@ def invalid(
     *,
     type: ErrorType = ErrorType.INVALID,  # noqa: A002
 ) -> FieldError:
-    """The value breaks a rule."""
+    """Return the error for a value that breaks a validation rule."""
     return FieldError(path, type, f"Invalid value: {shown(value)}: {detail}")
 
 
 def not_supported(path: str, value: JsonValue, supported: Sequence[JsonValue]) -> FieldError:
-    """The value is not one of the allowed values."""
+    """Return the error for a value that is not among the allowed values."""
     known = ", ".join(go_quoted(each if isinstance(each, str) else shown(each)) for each in supported)
     return FieldError(path, ErrorType.NOT_SUPPORTED, f"Unsupported value: {shown(value)}: supported values: {known}")
 
 
 def duplicate(path: str, value: JsonValue) -> FieldError:
-    """The value or key is a duplicate."""
+    """Return the error for a duplicate value or key."""
     return FieldError(path, ErrorType.DUPLICATE, f"Duplicate value: {shown(value)}")
 
 
 def too_long(path: str, most: int) -> FieldError:
-    """The string is too long. Kubernetes' message says bytes, although it counts characters."""
+    """Return the error for a string that is too long. The message says "bytes", but Kubernetes counts characters."""
     unit = "byte" if most == 1 else "bytes"
     return FieldError(path, ErrorType.TOO_LONG, f"Too long: may not be more than {most} {unit}")
 
 
 def too_many(path: str, actual: int, most: int) -> FieldError:
-    """The list or map is too long."""
+    """Return the error for a list or map that has too many items."""
     unit = "item" if most == 1 else "items"
     return FieldError(path, ErrorType.TOO_MANY, f"Too many: {actual}: must have at most {most} {unit}")

@@ -1,7 +1,7 @@
-"""Field sets as `managedFields` records them: paths, the FieldsV1 encoding, and conflict messages.
+"""Sets of field paths as `managedFields` records them: their FieldsV1 encoding, and their text in conflict messages.
 
-A path is a tuple of FieldsV1 elements: `f:NAME` for a map key, `k:{"name":"a"}` for a list element by its keys, and
-`v:"a"` for an element of a set. A path does not include the fields below it.
+A path is a tuple of FieldsV1 elements. `f:NAME` is a map key, `k:{"name":"a"}` is the list item with these key fields,
+and `v:"a"` is an item of a set. A path stands only for its own field, not for the fields nested in it.
 """
 
 import json
@@ -21,17 +21,20 @@ def field_element(name: str) -> str:
 
 
 def key_element(keys: Mapping[str, JsonValue]) -> str:
-    """Return the path element for an item of a list of type map."""
+    """Return the path element for an item of a list with `x-kubernetes-list-type: map`."""
     return "k:" + json.dumps(dict(keys), sort_keys=True, separators=(",", ":"), ensure_ascii=False)
 
 
 def value_element(value: JsonValue) -> str:
-    """Return the path element for an item of a list of type set."""
+    """Return the path element for an item of a list with `x-kubernetes-list-type: set`."""
     return "v:" + json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
 def to_fields_v1(fields: Iterable[FieldPath]) -> JsonObject:
-    """Encode a set as `fieldsV1`. `.` marks a path that is in the set and also has paths below it."""
+    """Encode a set of paths as `fieldsV1`.
+
+    If the set has both a field and fields nested in it, the key `.` stands for the outer field.
+    """
     root: JsonObject = {}
     for path in sorted(fields):
         node = root
@@ -55,7 +58,11 @@ def from_fields_v1(fields: JsonObject) -> FieldSet:
 
 @lru_cache(maxsize=4096)
 def _decoded(fields: str) -> FieldSet:
-    """Decode a `fieldsV1`. Cached, since every write decodes all managers' entries and most are unchanged."""
+    """Decode a `fieldsV1` value.
+
+    The result is cached, because every write decodes the entries of all field managers, and most entries have not
+    changed.
+    """
     found: set[FieldPath] = set()
 
     def walk(node: JsonObject, path: FieldPath) -> None:

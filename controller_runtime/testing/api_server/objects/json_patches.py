@@ -1,8 +1,8 @@
-"""JSON patch (RFC 6902) and merge patch (RFC 7386), with the API server's deviations. Use them through `patches.py`.
+"""JSON patch (RFC 6902) and merge patch (RFC 7386), as the API server implements them. Import from `patches.py`.
 
-The deviations that clients notice: `replace` adds a missing map key; `copy` from a missing key adds null; a negative
-index counts from the end; and `test` for null passes for a missing key but fails for a missing parent (`design.md`,
-Consistency).
+The API server deviates from the RFCs in four ways that clients notice. `replace` adds a map key that is missing. `copy`
+from a missing key adds null. A negative index counts from the end. A `test` for null passes if the key is missing, but
+fails if the key's parent is missing (`design.md`, Consistency).
 """
 
 import re
@@ -12,7 +12,7 @@ from typing import Any, Final
 from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, json_kind, same
 
 MOST_OPERATIONS: Final = 10_000
-"""The API server rejects longer JSON patches with 413."""
+"""The maximum number of operations in a JSON patch. The API server rejects a longer patch with 413."""
 UNPROCESSABLE: Final = "the server rejected our request due to an error in our request"
 _INDEX: Final = re.compile(r"[+-]?[0-9]+", re.ASCII)
 _MISSING: Final = "missing value"
@@ -39,10 +39,11 @@ class PatchError(Exception):
 
 
 def json_patch(document: JsonValue, operations: JsonValue) -> JsonValue:
-    """Return the document with all operations applied in order, or raise without applying any.
+    """Return the document with all operations of the JSON patch applied in order.
 
-    Raises `PatchError`: 400 if the patch is not a list of operations, 413 for more than `MOST_OPERATIONS`, and 422 for
-    an unknown or failing operation. Like the API server's, the 422 gives no cause or reason.
+    If any operation fails, none is applied. Raises `PatchError`: 400 if the patch is not a list of operations, 413 for
+    more than `MOST_OPERATIONS`, and 422 for an unknown or failing operation. As on a real API server, the 422 response
+    does not say what failed.
     """
     _check_operations(operations)
     root = copied(document)
@@ -70,7 +71,7 @@ def merge_patch(document: JsonObject, patch: JsonValue) -> JsonObject:
 
 
 def _merged(document: JsonObject, patch: JsonObject) -> JsonObject:
-    """Return the merged map. It shares the parts that the patch does not change."""
+    """Return the map with the patch merged in. Parts that the patch does not change are not copied."""
     merged = dict(document)
     for key, value in patch.items():
         held = merged.get(key)

@@ -1,8 +1,9 @@
 """Handles the switch from client-side `kubectl apply` to `kubectl apply --server-side`.
 
-Client-side apply records the manifest in an annotation, and owns the manifest's fields through an Update entry. When
-the manager `kubectl` later applies server-side, a real server ignores conflicts on fields that still have the value in
-the annotation. The server also keeps the annotation up to date.
+Client-side apply records the manifest in the `last-applied-configuration` annotation. It owns the manifest's fields
+through an Update entry in `managedFields`. When the manager `kubectl` later applies server-side, a real server ignores
+a conflict if the field still has the value that the annotation records. The server also keeps the annotation up to
+date.
 """
 
 import json
@@ -35,7 +36,7 @@ def apply(
     subresource: str = "",
     api_version: str,
 ) -> JsonObject:
-    """Like `objects.apply.apply`, but also handle the annotation if the manager is `kubectl`."""
+    """Like `objects.apply.apply`, but also handle `last-applied-configuration` if the field manager is `kubectl`."""
 
     def attempt(*, force: bool) -> JsonObject:
         return apply_strictly(
@@ -71,7 +72,7 @@ def _annotation(obj: Mapping[str, Any]) -> str:
 
 
 def _unchanged_since(live: JsonObject, schema: MergeSchema) -> FieldSet:
-    """Return the fields whose live values still match the annotation."""
+    """Return the fields whose live values still match the `last-applied-configuration` annotation."""
     try:
         last = json.loads(_annotation(live))
     except ValueError:
@@ -86,7 +87,10 @@ def _unchanged_since(live: JsonObject, schema: MergeSchema) -> FieldSet:
 
 
 def _noted(applied: JsonObject) -> str:
-    """Encode the applied object as Go would, without the annotation itself."""
+    """Return the value of the `last-applied-configuration` annotation for this applied object.
+
+    The value is the object without that annotation, encoded as Go encodes JSON.
+    """
     metadata = dict(applied.get("metadata") or {})
     annotations = {key: value for key, value in (metadata.pop("annotations", None) or {}).items() if key != ANNOTATION}
     if annotations:

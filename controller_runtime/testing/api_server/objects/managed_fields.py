@@ -11,7 +11,10 @@ _OPERATIONS: Final = ("Apply", "Update")
 
 @dataclass(frozen=True, kw_only=True, order=True)
 class Writer:
-    """What identifies an entry of `managedFields`. The API version is part of it for Update, but not for Apply."""
+    """The key that identifies an entry of `managedFields`.
+
+    It includes the API version for Update, but not for Apply.
+    """
 
     operation: str
     name: str
@@ -27,7 +30,7 @@ class Writer:
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """A writer's fields, with the API version and the time of its write (RFC 3339, or empty)."""
+    """One entry of `managedFields`: the owned fields, the API version, and the time (RFC 3339, or empty)."""
 
     fields: FieldSet
     version: str
@@ -39,7 +42,7 @@ Record: TypeAlias = dict[Writer, Entry]
 
 
 def writer_of(operation: str, name: str, version: str, subresource: str) -> Writer:
-    """Return the writer for an operation (`Apply` or `Update`). A manager without a name is `unknown`."""
+    """Return the `Writer` key for an `Apply` or `Update` operation. An empty manager name becomes `unknown`."""
     return Writer(
         operation=operation,
         name=name or "unknown",
@@ -64,7 +67,7 @@ def read_record(entries: object) -> Record:
 
 
 def written_record(record: Record) -> list[JsonObject]:
-    """Encode a record as `metadata.managedFields`: applies first, then by time and name."""
+    """Encode a `Record` as `metadata.managedFields`. Apply entries come first, then entries sort by time and name."""
 
     def order(manager: Writer) -> tuple[str, ...]:
         entry = record[manager]

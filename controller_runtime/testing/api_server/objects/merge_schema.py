@@ -1,8 +1,8 @@
 """Describes how a kind's lists and maps merge, for server-side apply and for strategic merge patch.
 
-As in Kubernetes, the two operations have separate rules: a Job's conditions merge by type in a strategic merge patch
-and are atomic in an apply. A CRD's rules come from its schema, and a built-in kind's from `merge_tables.py`. By default
-maps merge by key and lists are replaced.
+As in Kubernetes, the two operations have separate rules. For example, a strategic merge patch merges a Job's conditions
+by type, whereas an apply replaces the whole list. The rules of a CRD come from its schema. The rules of built-in kinds
+are in `merge_tables.py`. By default, maps are merged by key and lists are replaced.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ class MapType(enum.Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class MergeSchema:
-    """How one field merges, and the schemas below it. `MergeSchema()` describes an unknown field."""
+    """The merge rules for one field and the fields nested in it. `MergeSchema()` describes an unknown field."""
 
     list_type: ListType = ListType.ATOMIC
     list_keys: tuple[str, ...] = ()
-    """The keys of an element of a list of type map."""
+    """The fields that identify an item in a list with `x-kubernetes-list-type: map`."""
     key_defaults: Mapping[str, JsonValue] = field(default_factory=dict)
-    """The defaults of list keys, such as TCP for a port's protocol."""
+    """The default values of the fields in `list_keys`, such as TCP for a port's protocol."""
     map_type: MapType = MapType.GRANULAR
     patch_strategies: tuple[str, ...] = ()
     """The strategies for strategic merge patch: any of `merge`, `replace` and `retainKeys`."""
@@ -46,21 +46,30 @@ class MergeSchema:
     fields: Mapping[str, MergeSchema] = field(default_factory=dict)
     items: MergeSchema | None = None
     values: MergeSchema | None = None
-    """The schema of the values of a map whose keys the user chooses, such as `labels`."""
+    """The schema of each value, if this field is a map with user-defined keys, such as `labels`."""
     open: bool = False
     """Whether unknown fields are kept (x-kubernetes-preserve-unknown-fields) and treated like map keys."""
     closed: bool = False
-    """Whether applying a field outside `fields` is an error. False for built-in kinds."""
+    """Whether server-side apply rejects a field that is not listed in `fields`. False for built-in kinds."""
     keeps_nulls: bool = False
-    """Whether nulls are stored, rather than dropped by decoding into Go types. Set only on a kind's root schema."""
+    """Whether null values are stored. Built-in kinds drop them. Set only on a kind's root schema."""
     always: frozenset[str] = frozenset()
-    """Fields that a built-in object always has, even if empty. A manager that writes inside one does not own it."""
+    """The fields that a built-in object always has, even if they are empty.
+
+    A field manager that sets a value inside such a field does not become the owner of the field itself.
+    """
     resets: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: {"": ("status",), "status": ("spec",)})
-    """The fields that a write cannot change or own, by subresource. Set only on a kind's root schema."""
+    """Maps each subresource to the fields that a write to that subresource cannot change or own.
+
+    The key "" stands for the main resource. Set only on a kind's root schema.
+    """
 
     @property
     def patch_strategy(self) -> str:
-        """`merge`, `replace`, or no strategy, in which case lists are replaced and maps are merged."""
+        """The strategy for strategic merge patch: `merge`, `replace` or none.
+
+        Without a strategy, lists are replaced and maps are merged.
+        """
         return next((strategy for strategy in self.patch_strategies if strategy != "retainKeys"), "")
 
     @property
@@ -77,7 +86,7 @@ class MergeSchema:
         return key in self.fields or (self.values is None and not self.open)
 
     def with_metadata(self, metadata: MergeSchema) -> MergeSchema:
-        """Return a copy with this schema for its metadata."""
+        """Return a copy of this schema that uses the given schema for the `metadata` field."""
         return replace(self, fields={**self.fields, "metadata": metadata})
 
     @staticmethod

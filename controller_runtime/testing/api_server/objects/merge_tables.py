@@ -1,6 +1,6 @@
 """The merge schemas of built-in kinds, taken from their published API types. Use `schema_of`.
 
-Only exceptions are listed. Everything else merges maps by key and replaces lists.
+By default, maps are merged by key and lists are replaced. Only the exceptions are listed here.
 """
 
 from dataclasses import replace
@@ -30,7 +30,10 @@ def _by(key: str, items: MergeSchema | None = None, *, strategies: tuple[str, ..
 
 
 def _ports(key: str) -> MergeSchema:
-    """Return the schema of a list of ports. Apply merges it by number and protocol, a strategic patch by number."""
+    """Return the schema of a list of ports.
+
+    Server-side apply identifies a port by number and protocol. A strategic merge patch uses only the number.
+    """
     return replace(_by(key), list_keys=(key, "protocol"), key_defaults={"protocol": "TCP"})
 
 

@@ -43,7 +43,7 @@ def _holds(status: JsonObject, kind: str | None) -> bool:
 
 
 def _state(obj: JsonObject, spec: JsonObject, status: JsonObject, now: datetime) -> tuple[int, str, str]:
-    """Return the number of ready containers, the status, and the restarts with the time of the last one."""
+    """Return the number of ready containers, and the texts of the STATUS and RESTARTS columns."""
     sidecars = _sidecars(spec)
     word = status.get("reason") or status.get("phase") or ""
     for each in status.get("conditions") or ():
@@ -70,7 +70,11 @@ def _state(obj: JsonObject, spec: JsonObject, status: JsonObject, now: datetime)
 
 
 def _stuck(init: list[Container], sidecars: set[str], total: int) -> tuple[str | None, int]:
-    """Return the STATUS text if an init container blocks the pod, and the number of init containers examined."""
+    """Find the first init container that blocks the pod.
+
+    Return the text for the STATUS column (None if no init container blocks), and how many init containers were
+    examined.
+    """
     for at, each in enumerate(init):
         state = each.get("state") or {}
         ended, waits = state.get("terminated"), state.get("waiting") or {}

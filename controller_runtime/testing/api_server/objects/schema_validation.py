@@ -51,11 +51,11 @@ def value_errors(value: JsonValue, schema: JsonObject, path: str) -> list[FieldE
 _LEAST_INTEGER: Final = -(1 << 63)
 _MOST_INTEGER: Final = (1 << 63) - 1
 _EXACT: Final = float(1 << 53)
-"""The magnitude from which floats cannot represent every integer. Such floats are not accepted as integers."""
+"""From this magnitude on, floats cannot represent every integer. A float this large is not accepted as an integer."""
 
 
 def json_type(value: JsonValue) -> str:
-    """Return the OpenAPI type of a value. The caller decides whether a whole float counts as an integer."""
+    """Return the OpenAPI type of a value. The caller decides whether a float such as 2.0 counts as an integer."""
     match value:
         case None:
             return "null"
@@ -156,7 +156,10 @@ def _number_errors(value: float, schema: JsonObject, path: str) -> Iterator[Fiel
 
 @lru_cache(maxsize=1024)
 def _pattern(text: str) -> re.Pattern[str]:
-    """Compile a Go pattern. Its `$` matches only at the end, whereas Python's allows a final newline."""
+    """Compile a Go regular expression.
+
+    In Go, `$` matches only at the very end of the text. In Python it would also match before a final newline.
+    """
     return re.compile(text[:-1] + r"\Z" if text.endswith("$") and not text.endswith(r"\$") else text)
 
 
@@ -211,7 +214,7 @@ def _map_errors(value: JsonObject, schema: JsonObject, path: str) -> Iterator[Fi
 
 
 def list_errors(value: JsonValue, schema: JsonObject, path: str) -> Iterator[FieldError]:
-    """Find duplicates in lists of type set and map, at any depth."""
+    """Find duplicate items in lists whose `x-kubernetes-list-type` is `set` or `map`, at any depth."""
     if isinstance(value, dict):
         extra = schema.get("additionalProperties")
         for name, item in value.items():

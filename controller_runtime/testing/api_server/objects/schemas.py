@@ -82,10 +82,11 @@ class StructuralSchema:
         return sorted(dropped)
 
     def default(self, obj: JsonObject, *, keep_nulls: bool = False) -> JsonObject:
-        """Return the object with defaults set in every part that exists.
+        """Return the object with defaults set. Defaults are not set inside a parent field that is missing.
 
-        A null in a non-nullable field gets the default, or else is dropped. After an apply, a real server keeps such a
-        null (`keep_nulls`), and `validate` then rejects it.
+        A null in a non-nullable field is replaced by the default, or dropped if there is no default. With `keep_nulls`,
+        the null is kept instead of dropped, and `validate` then rejects it. A real server behaves that way for
+        server-side apply.
         """
         defaulted = copied(obj) if keep_nulls else _without_nulls(obj, self.schema)
         _default(defaulted, self.schema)
@@ -169,7 +170,7 @@ def _drops_null(schema: JsonObject) -> bool:
 
 
 def _says_nothing_below(schema: JsonObject) -> bool:
-    """Whether the schema describes nothing below the value, so that there are no defaults or nulls to handle."""
+    """Whether the schema describes no nested fields, so that the value has no defaults to set and no nulls to drop."""
     return not ("properties" in schema or "items" in schema or isinstance(schema.get("additionalProperties"), dict))
 
 

@@ -65,7 +65,7 @@ class LabelRequirement:
 
 @dataclass(frozen=True)
 class LabelQuery:
-    """A label selector: all its requirements must hold; the empty one matches everything."""
+    """A label selector. An object must meet all requirements, and an empty selector matches everything."""
 
     requirements: tuple[LabelRequirement, ...] = ()
 
@@ -80,7 +80,7 @@ class LabelQuery:
 
 
 class _LabelParser:
-    """Recursive descent over tokens; a token is its text and whether it is a symbol."""
+    """A recursive descent parser for label selectors. Each token is a pair: its text, and whether it is a symbol."""
 
     def __init__(self, text: str) -> None:
         self._tokens = [(found[1] or found[2], found[1] is not None) for found in _TOKEN.finditer(text)]
@@ -219,7 +219,7 @@ def _checked(requirement: LabelRequirement) -> LabelRequirement:
 
 @dataclass(frozen=True, kw_only=True)
 class FieldRequirement:
-    """One term of a field selector: the field equals the value, or does not."""
+    """One term of a field selector: `field=value` or `field!=value`."""
 
     field: str
     value: str
@@ -227,12 +227,12 @@ class FieldRequirement:
 
 
 FieldReader = Callable[[Any], str]
-"""Reads a selectable field of an object as text; an unset field is the empty text."""
+"""A function that reads a selectable field of an object as a string. An unset field reads as ""."""
 
 
 @dataclass(frozen=True)
 class FieldQuery:
-    """A field selector: all its requirements must hold; the empty one matches everything."""
+    """A field selector. An object must meet all requirements, and an empty selector matches everything."""
 
     requirements: tuple[FieldRequirement, ...] = ()
 
@@ -265,9 +265,10 @@ class FieldQuery:
             raise SelectorError(f"{go_quoted(requirement.field)} is not a known field selector: only {known}")
 
     def matches(self, obj: Any, supported: Mapping[str, FieldReader] | Sequence[str], kind: str = "") -> bool:
-        """Whether the object is selected. Raises as `check` does.
+        """Whether the object matches the selector. Raises `SelectorError` for an unsupported field.
 
-        `supported` are the kind's selectable fields: either paths into the object, or names with readers.
+        `supported` has the kind's selectable fields. It is either a list of paths into the object, or a mapping from
+        field names to `FieldReader` functions.
         """
         self.check(supported, kind)
         for requirement in self.requirements:
@@ -278,9 +279,9 @@ class FieldQuery:
         return True
 
     def required(self, field: str) -> str | None:
-        """Return the value that the selector requires this field to equal, if any.
+        """Return the value that the selector requires this field to equal, or None.
 
-        This lets a list look up one name.
+        A list request that selects one name can then look up that object directly.
         """
         return next((each.value for each in self.requirements if each.equal and each.field == field), None)
 

@@ -1,8 +1,9 @@
 """Strategic merge patch: a merge patch with list strategies and directives. Use it through `patches.py`.
 
 The directives are `$patch: delete|replace`, `$setElementOrder/LIST`, `$deleteFromPrimitiveList/LIST` and `$retainKeys`.
-List strategies come from `MergeSchema`. A list that the schema does not know is replaced, and such a map is merged. The
-real server responds 500 in both cases. For custom resources the server rejects this patch type earlier, with 415.
+List strategies come from `MergeSchema`. If a field is not in the schema, this module replaces a list and merges a map,
+whereas the real server responds with 500. Patches of custom resources never reach this module, because the server
+rejects them with 415.
 """
 
 from operator import itemgetter
@@ -30,10 +31,11 @@ _BAD_REMOVALS: Final = "invalid patch format of primitive list"
 
 
 def strategic_merge_patch(document: JsonObject, patch: JsonValue, schema: MergeSchema) -> JsonObject:
-    """Return the document merged by the kind's list strategies. Unchanged parts are shared.
+    """Return the document with the strategic merge patch applied. Unchanged parts are not copied.
 
-    Raises `PatchError`: 400 for a malformed patch, 422 for lists of lists, and, like the real server, 500 for an
-    unknown `$patch`, a list element without its merge key, or an order that does not match.
+    Raises `PatchError` with 400 for a malformed patch, and with 422 for a list of lists. As on the real server, the
+    status is 500 for an unknown `$patch`, a list element without its merge key, or a `$setElementOrder` that does not
+    match its list.
     """
     if not isinstance(patch, dict):
         if patch is None:
@@ -54,7 +56,10 @@ def _list_of(value: JsonValue) -> list[JsonValue]:
 
 
 def _merge_maps(original: JsonObject, patch: JsonObject, schema: MergeSchema) -> JsonObject:
-    """Merge `patch` into `original` and return a new map that shares the unchanged parts. `patch` may be modified."""
+    """Return a new map with `patch` merged into `original`.
+
+    Unchanged parts of `original` are not copied. `patch` may be modified.
+    """
     original = dict(original)
     if _DIRECTIVE in patch:
         directive = patch[_DIRECTIVE]
@@ -119,7 +124,10 @@ def _merge_lists(original: list[JsonValue], patch: list[JsonValue], field: Merge
 
 
 def _element(*lists: list[JsonValue]) -> JsonValue:
-    """Return one element as a sample, after checking that all elements have the same type and none is a list."""
+    """Check that all elements of the lists have the same type and are not lists themselves.
+
+    Return the first element.
+    """
     items = [item for items in lists for item in items]
     if not items:
         raise PatchError(500, "no elements in any of the given slices")
@@ -137,7 +145,10 @@ def _no_key(item: JsonObject, key: str) -> PatchError:
 def _obey_elements(
     original: list[JsonValue], patch: list[JsonValue], key: str
 ) -> tuple[list[JsonValue], list[JsonValue]]:
-    """Apply the `$patch` directives among a list's elements. Return what remains of the list and of the patch."""
+    """Apply the `$patch` directives that appear as elements of a list in the patch.
+
+    Return the remaining elements of the original list, and the remaining elements of the patch's list.
+    """
     rest: list[JsonValue] = []
     replaces = False
     for item in patch:
@@ -213,7 +224,7 @@ def _in_order(merged: list[JsonValue], *, wanted: list[JsonValue], live: list[Js
 
 
 def _merge_ordered(original: JsonObject, patch: JsonObject, directive: str, schema: MergeSchema) -> None:
-    """Apply one `$setElementOrder/LIST` and its list, and remove both from the patch."""
+    """Apply one `$setElementOrder/LIST` directive and the patch for LIST, and remove both from `patch`."""
     order = _list_of(patch.pop(directive))
     name = _named(directive, _ORDER, _BAD_ORDER)
     field = schema.field(name)
@@ -288,9 +299,9 @@ def _retain(original: JsonObject, patch: JsonObject) -> None:
 
 
 def _left_of(value: JsonValue, *, with_nulls: bool = False) -> JsonValue:
-    """Remove directives from a patch value that has nothing to merge with.
+    """Prepare a patch value for a field that the original lacks, by dropping each map that has `$patch`.
 
-    Also remove null keys, unless `with_nulls`.
+    Keys whose value is null are also removed, unless `with_nulls` is set.
     """
     kind = type(value)
     if kind is dict:

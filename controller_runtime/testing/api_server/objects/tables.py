@@ -1,7 +1,8 @@
 """The table layouts of `kubectl get`. Use `layout_of`.
 
-A custom resource's columns come from its CRD, and a built-in kind's from `built_in_tables.py`. Other kinds have name
-and age, as on the real server. All columns are always filled; kubectl shows those with a priority only for `-o wide`.
+The columns of a custom resource come from its CRD, and those of built-in kinds from `built_in_tables.py`. Any other
+kind has only name and age, as on the real server. Every row has all columns. kubectl hides the columns with a priority
+above 0, unless `-o wide` is given.
 """
 
 import json
@@ -31,14 +32,17 @@ class TableLayout:
 
     columns: tuple[Column, ...]
     cells: Cells
-    """Returns one cell per column for an object at a given time."""
+    """The function that returns an object's cells, one per column, given the object and the current time."""
 
     def definitions(self) -> list[JsonObject]:
         """`columnDefinitions` of a `meta.k8s.io/v1` Table."""
         return [column.definition() for column in self.columns]
 
     def row(self, obj: JsonObject, now: datetime) -> JsonObject:
-        """Return a row's `cells`, plus `conditions` for a finished pod. The caller adds `object`."""
+        """Return the table row of an object: its `cells`, plus `conditions` if the object is a finished pod.
+
+        The caller adds the row's `object` field.
+        """
         row: JsonObject = {"cells": self.cells(obj, now)}
         phase = (obj.get("status") or {}).get("phase")
         if obj.get("kind", "Pod") == "Pod" and self is BUILT_IN_LAYOUTS.get(("", "Pod")) and phase in _FINISHED:

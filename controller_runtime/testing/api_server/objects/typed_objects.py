@@ -1,8 +1,8 @@
-"""Lists, merges, compares and removes the fields of an object, in the units in which field managers own them.
+"""Lists, merges, compares and removes the fields of an object, following the ownership rules of server-side apply.
 
-A leaf is owned as a whole. Leaves are scalars, nulls, and lists or maps that are atomic or empty. A field that the kind
-declares is owned only if it is a leaf. A list element, or a map entry whose key the user chose, is owned even if it has
-fields of its own.
+A leaf is a value that a field manager owns as a whole: a scalar, a null, or a list or map that is atomic or empty. A
+field that the kind's schema declares can be owned only if it is a leaf. A list element, or a map entry with a
+user-defined key, can be owned even if it has nested fields.
 """
 
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ from controller_runtime.testing.api_server.objects.values import JsonObject, Jso
 
 
 class TypedObjectError(ValueError):
-    """A list in the object has an element without its keys, or a duplicate element."""
+    """A list in the object has a duplicate element, or an element that lacks the fields that identify it."""
 
 
 class _Absent:
@@ -119,7 +119,7 @@ def check(value: JsonValue, schema: MergeSchema, path: str = "") -> Iterator[str
 
 
 def fields_of(value: JsonValue, schema: MergeSchema) -> FieldSet:
-    """Return the fields that applying this object would own."""
+    """Return the fields that a field manager would own after applying this object."""
     found: set[FieldPath] = set()
 
     def walk(value: JsonValue, schema: MergeSchema, path: FieldPath) -> None:
@@ -138,7 +138,10 @@ def fields_of(value: JsonValue, schema: MergeSchema) -> FieldSet:
 
 
 def with_named(fields: FieldSet, schema: MergeSchema) -> FieldSet:
-    """Return `fields` plus those of their parents that the kind declares, such as `spec` for `spec.replicas`."""
+    """Return `fields` plus their parent fields, such as `spec` for `spec.replicas`.
+
+    Only parents that the kind's schema declares are added.
+    """
     found = set(fields)
     for path in fields:
         place = schema
@@ -187,7 +190,7 @@ def _compare(before: JsonValue, after: JsonValue, schema: MergeSchema, path: Fie
 
 
 def _structure(value: JsonValue, schema: MergeSchema) -> type | None:
-    """Return dict or list for a container, and None for a leaf or a missing value."""
+    """Return the type `dict` or `list` for a value with children, and None for a leaf or a missing value."""
     return None if _is_leaf(value, schema) else type(value)
 
 
@@ -229,7 +232,10 @@ def _grouped(value: JsonValue, schema: MergeSchema) -> dict[str, list[JsonValue]
 
 
 def merge(live: JsonValue, applied: JsonValue, schema: MergeSchema) -> JsonValue:
-    """Return the live object with the applied one merged in. Lists keep the live order unless it is overridden."""
+    """Return the live object with the applied object merged in.
+
+    List elements keep their live order, unless the applied list orders them differently.
+    """
     if applied is None and live and not _is_leaf(live, schema):
         return copied(live)  # null leaves a container to the managers that own parts of it
     if _is_leaf(applied, schema) or type(live) is not type(applied) or not (live or applied):
@@ -243,7 +249,10 @@ def merge(live: JsonValue, applied: JsonValue, schema: MergeSchema) -> JsonValue
 
 
 def _merge_lists(live: list[JsonValue], applied: list[JsonValue], schema: MergeSchema) -> list[JsonValue]:
-    """Merge two lists. An element that is only in the live list stays before the next element that is in both."""
+    """Merge an applied list into a live list.
+
+    An element that only the live list has keeps its position before the next element that both lists have.
+    """
     held = [(element, item) for element, item, _ in _children(live, schema)]
     wanted = [(element, item) for element, item, _ in _children(applied, schema)]
     by_element = dict(held)

@@ -67,7 +67,7 @@ def go_text(value: JsonValue) -> str:
 
 
 def go_float(value: float) -> str:
-    """The shortest text of a float as Go prints it: 0.5, 3, 1e+21."""
+    """Format a float in its shortest form, as Go does: 0.5, 3, 1e+21."""
     if math.isfinite(value) and value == int(value) and abs(value) < 1e21:
         return str(int(value))
     return repr(value)
@@ -97,7 +97,7 @@ def go_type(value: JsonValue) -> str:
 
 
 def json_kind(value: JsonValue) -> str:
-    """Return the KIND for this value in Go's error `cannot unmarshal KIND into Go value`."""
+    """Return the word that Go uses for this value's type in the error `cannot unmarshal KIND into Go value`."""
     match value:
         case None:
             return "null"
