@@ -23,7 +23,10 @@ def reason_for(denial: Denial, account: Account) -> Reason:
     policy, command = f"MaintenancePolicy {denial.policy}", f"kubectl describe maintenancepolicy {denial.policy}"
     if account.policy.spec is None:
         errors = "; ".join(map(str, account.policy.faults[:3]))
-        text, release = f"{policy} is invalid and admits no node ({errors})", "you fix or delete the policy"
+        text, release = (
+            f"{policy} is invalid, so none of its nodes may start ({errors})",
+            "you fix or delete the policy",
+        )
     elif denial.code is Code.DOMAIN_BUSY and account.topology is not None:
         text = f"{policy} has reached its limit of open domains (maxDomains {account.topology.max_domains})"
         release = f"the started nodes of an open domain complete, or are labelled {keys.IGNORE_LABEL}=true"
@@ -46,11 +49,11 @@ def shortage_of(denial: Denial, ledger: Ledger, room: Room, claiming: Collection
     if denial.code is Code.DOMAIN_BUSY:
         users = coming.union(*account.open.values())
         text += f": open domains are {listed(shown_domains(room.open[denial.policy]))}"
-        text += f", with claims on {listed(users)}" if users else ""
+        text += f", with work started on {listed(users)}" if users else ""
     else:
         users = account.unavailable | coming
         text += f": {len(users)} unavailable, limit {account.limit}" + (f" ({listed(users)})" if users else "")
-        text += f", and a whole domain needs {room.kept[denial.policy]}" if room.kept[denial.policy] else ""
+        text += f", and {room.kept[denial.policy]} reserved for a waiting domain" if room.kept[denial.policy] else ""
     if ahead := room.ahead.get(denial.policy):
         text += f"; NodeWright {listed(ahead)} goes first"
     entries = [ledger.entries[name] for name in users]

@@ -28,7 +28,9 @@ _READ_AHEAD: Final = 4
 
 Otherwise, if many nodes run protected pods, the search for a node without any would go one node at a time.
 """
-_LISTING: Final = Reason(Code.EVALUATION, "waiting for the pod lists of the next nodes", "the pods are listed")
+_LISTING: Final = Reason(
+    Code.EVALUATION, "waiting for the operator to list the pods on the next nodes", "the pods are listed"
+)
 
 
 @dataclass(slots=True)
@@ -162,7 +164,8 @@ def _reason(node: str, pods: Sequence[str], since: float, until: float) -> Reaso
     return Reason(
         Code.NODES_BUSY,
         f"node {node} has been deferred since {rfc3339(since)} because it runs protected pods{named}",
-        f"the pods finish (at {rfc3339(until)}, workloads.cordonAfter cordons the node, but the pods keep running)",
+        f"the pods finish, or workloads.cordonAfter expires at {rfc3339(until)} "
+        "(the node is then cordoned, but the pods keep running)",
         since,
         command=f"kubectl get pods --all-namespaces --field-selector spec.nodeName={node}",
     )

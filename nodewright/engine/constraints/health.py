@@ -68,7 +68,10 @@ def _halted(situation: Situation, review: Review) -> Reason:
         return Reason(Code.TOO_MANY_FAILURES, text, release, command=f"kubectl edit nodewright {name}")
     command = f"kubectl nodewright resume {name}"
     return Reason(
-        Code.TOO_MANY_FAILURES, text, f"{release}; to stop counting removed nodes, run: {command}", command=command
+        Code.TOO_MANY_FAILURES,
+        text,
+        f"{release}. To stop counting failed nodes that were deleted or deselected, run: {command}",
+        command=command,
     )
 
 
@@ -123,4 +126,8 @@ def _unknown(review: Review) -> Iterator[HoldCondition]:
         first, others = min(review.unknown), len(review.unknown) - 1
         nodes = f"{first} and {others} more" if others else first
         text = f"the health of {nodes} is unknown after the timeout ({review.unknown[first]})"
-        yield HoldCondition("Stalled", Code.HEALTH_UNKNOWN.value, f"{text}; fix the check, or accept the nodes")
+        yield HoldCondition(
+            "Stalled",
+            Code.HEALTH_UNKNOWN.value,
+            f"{text}; fix the check, or waive it with kubectl nodewright health accept",
+        )

@@ -178,7 +178,9 @@ def _conditions(refused: dict[str, _Refusal], overdue: set[_Refusal]) -> Iterato
         if text := _summary({name: each for name, each in refused.items() if each.reason.code is code}):
             yield HoldCondition("Waiting", code.value, text)
     if text := _summary({name: each for name, each in refused.items() if each in overdue}):
-        yield HoldCondition("Stalled", Code.HOOK_UNAVAILABLE.value, f"for more than an hour: {text}")
+        yield HoldCondition(
+            "Stalled", Code.HOOK_UNAVAILABLE.value, f"a hook has been unavailable for more than an hour: {text}"
+        )
 
 
 def _summary(refused: dict[str, _Refusal]) -> str:

@@ -71,11 +71,11 @@ def _pulling(situation: Situation, pull: Pull) -> Reason:
     if pull.is_done:
         return Reason(
             Code.PULLING,
-            "waiting for the other nodes of its batch to pull their images",
-            f"their pulls finish, or none finishes for {GATHER_SECONDS:.0f}s",
+            "waiting for the other nodes of the batch to pull their images",
+            f"those pulls finish, or {GATHER_SECONDS:.0f}s pass without another pull finishing",
         )
     if pull.job is None and (answer := situation.snapshot.refused.get(job_key(pull.job_name(cr)))) is not None:
-        text = f"the Job that pulls its images was rejected: {shorten(answer.text)}"
+        text = f"the Job that pulls the node's images was rejected: {shorten(answer.text)}"
         return Reason(Code.JOB_REFUSED, text, "the API server accepts a retry of the Job", answer.at)
     selector = f"{keys.LABEL_NAME}={keys.label_value(cr)},{keys.LABEL_STAGE}={keys.PULL_STAGE}"
     command = f"kubectl get pods -n {situation.scope.settings.namespace} -o wide -l {selector}"

@@ -85,7 +85,7 @@ def recreated(record: EvictedRecord, pod: WorkloadPod) -> BlockingPod | None:
         return None
     message = (
         f"{owner.kind} {pod.metadata.namespace}/{owner.name} keeps recreating evicted pods on the node "
-        "(next try after 5m); move the workload, or select its pods with drainConfig.skipPods"
+        "(evictions are retried after 5m); move the workload, or select its pods with drainConfig.skipPods"
     )
     return BlockingPod.of(pod, RECREATED, message)
 

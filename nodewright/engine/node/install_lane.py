@@ -194,14 +194,14 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
         return facts(Progress.RUNNING, Reason(Code.AWAITING_REBOOT, text, "the node is Ready with a new boot ID"))
     if view.reboot is Reboot.TIMED_OUT:
         text = f"the node did not come back from the reboot of package {name} within the stage timeout"
-        release = f"the node is Ready with a new boot ID; if it stays down, {WAY_OUT}"
+        release = f"the node is Ready with a new boot ID. If the node stays down, {WAY_OUT}"
         return facts(Progress.FAILED, Reason(Code.STAGE_FAILED, text, release, stage=stage.value))
     if failed_for_good(entry, view):
         how = last_failure(view.pods)
         text = f"package {name} failed permanently at {stage}{f': {how}' if how else ''}"
         release = f"you rerun the package, change it, or delete Job {view.name}"
         if stage.is_uninstall:  # without its entry the package would count as uninstalled (INT-15a)
-            release = f"you delete Job {view.name} to retry the uninstall; rerunning the package abandons it"
+            release = f"you delete Job {view.name} to retry the uninstall. A rerun would abandon the uninstall"
         return facts(Progress.FAILED, Reason(Code.STAGE_FAILED, text, release, stage=stage.value))
     if view.evidence.verdict is Verdict.RUNNING:
         return facts(Progress.RUNNING, Reason(Code.RUNNING, f"package {name} is running {stage}{_again(view)}"))

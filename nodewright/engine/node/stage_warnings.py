@@ -92,7 +92,7 @@ def not_deleted(job: Job, node: str) -> StageWarning:
 def _not_ended(pod: Pod, node: str) -> StageWarning:
     meta = pod.metadata
     due = seconds(meta.deletion_timestamp or meta.creation_timestamp) + DELETION_GRACE_SECONDS
-    text = f"pod {meta.name} on {node} has not ended since its Job was deleted; its package is waiting for it"
+    text = f"pod {meta.name} on {node} has not ended since its Job was deleted, so the package cannot continue"
     return StageWarning(Code.JOB_NOT_DELETED, meta.uid, node, text, due, action=_stage(meta))
 
 
@@ -106,7 +106,7 @@ def _without_pods(node: Node, view: JobView) -> list[StageWarning]:
     began = _awaits_pod_since(view)
     if view.job.status.active or began is None:
         return []
-    cause = "a quota, pod security or an admission webhook may be rejecting it (kubectl describe job shows which)"
+    cause = "a quota, pod security or an admission webhook may be rejecting the pod (see kubectl describe job)"
     text = f"Job {view.name} has no pod for {node.name}: {cause}"
     return [
         StageWarning(

@@ -59,10 +59,10 @@ def _unfinished_is_stale(scope: Scope, view: JobView, entry: Entry | None) -> st
     if scope.deleting and view.package is not None and view.package not in scope.uninstalls:
         return "its NodeWright is being deleted"
     if entry is None or not speaks_for(view, entry):
-        return "node state is at another stage or run"
+        return "node state records a different stage, or a different run of this stage"
     # A reboot that only waits for its node has already run. Replacing its Job could reboot the host twice (SAF-5).
     if not view.matches and view.evidence.verdict is Verdict.RUNNING and view.reboot is None:
-        return "version, image, env, resources or agent image changed"
+        return "the package's version, image, env, resources or agent image changed"
     return None
 
 
@@ -76,7 +76,7 @@ def _finished_is_stale(view: JobView, entry: Entry | None) -> str | None:
     if stage is Stage.APPLY and entry.stage is Stage.UPGRADE and view.evidence.verdict is Verdict.COMPLETE:
         return None  # it came before the upgrade (SAF-6)
     if entry.stage.order < stage.order:
-        return "node state is back before its stage"
+        return "its package was reset to an earlier stage"
     if entry.state is State.COMPLETE:
         return None if entry.run == view.claim.run else "its stage was run again"
     if failed_for_good(entry, view):

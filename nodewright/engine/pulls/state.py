@@ -21,7 +21,9 @@ from nodewright.workloads.jobs import image_of
 from nodewright.workloads.pull_jobs import Images, pull_job_name
 
 IN_LINE: Final = Reason(
-    Code.BATCH_FULL, "waiting for its turn; images are pulled when it is next in line", "the nodes ahead of it finish"
+    Code.BATCH_FULL,
+    "waiting for nodes that are ahead in the rollout order; images are not pulled yet",
+    "those nodes finish",
 )
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 START_SECONDS: Final = 120.0
@@ -148,7 +150,7 @@ def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) 
         if now < deadline:
             each.deadline = deadline
             return
-        cause = "no kubelet acknowledged its pod" if pods else "it has no pod; a quota or a webhook may reject it"
+        cause = "no kubelet acknowledged its pod" if pods else "its Job has no pod; check quotas and admission webhooks"
         failure = f"the pull on {each.node.name} " + (f"took over {limit:.0f} s" if is_started else f"failed: {cause}")
     each.result = PullResult(images, rfc3339(now), each.failures + 1, shorten(failure))
 

@@ -252,7 +252,7 @@ class Batch:
             return self._gate
         if self.state.should_stop:
             text = f"compartment {self._compartment.name} stopped after failed batches"
-            return Reason(Code.ROLLOUT_STOPPED, text, "you reset its batch state")
+            return Reason(Code.ROLLOUT_STOPPED, text, "you reset the compartment's batch state")
         if self._common.rolls(self._compartment):
             return self._full()
         if self.slots or not self._size:

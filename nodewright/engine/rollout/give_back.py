@@ -18,7 +18,7 @@ from nodewright.engine.rollout.decisions import Decided
 from nodewright.model.reason import Code, Reason
 
 _LEAVES: Final = Reason(
-    Code.EVALUATION, "the node is leaving its batch and must be selected again", "its Jobs have ended"
+    Code.EVALUATION, "the node is leaving its batch and must be selected again", "the node's Jobs have ended"
 )
 
 

@@ -288,7 +288,7 @@ def _budget_used_up(result: PassResult) -> str:
     sentences = [
         *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
         *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
-        "the rollout continues when such a node completes",
+        "the rollout continues when one of the failed nodes completes",
         f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
     ]
     return ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])

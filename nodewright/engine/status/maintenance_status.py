@@ -24,7 +24,7 @@ def maintenance_status(
     conditions = [
         Wanted("Ready", reason="Valid")
         if is_valid
-        else Wanted("Ready", f"admits no node: {errors}", "InvalidSpec", False),
+        else Wanted("Ready", f"the spec is invalid, so no node may start: {errors}", "InvalidSpec", False),
         Wanted("Exhausted", down, "NoRoom") if account.room == 0 else Wanted("Exhausted", down, "RoomLeft", False),
     ]
     return {

@@ -94,7 +94,10 @@ def _held_nodes(result: PassResult) -> dict[Key, Event]:
     for name, pods in held_nodes(result.drains).items():
         behind = [p.name for p in result.facts[name].startable if behind_drain(result.scope, p)]
         named = ", ".join(pod.key for pod in pods[:10])
-        note = f"package {', '.join(behind)} of NodeWright {result.cr.name} is waiting on {name} for pods {named}"
+        note = (
+            f"package {', '.join(behind)} of NodeWright {result.cr.name} "
+            f"is waiting for protected pods on {name}: {named}"
+        )
         active[(HELD, name, "")] = Event(EventType.WARNING, HELD, "Drain", note, node=name)
     return active
 
@@ -164,7 +167,7 @@ def _urgent(result: PassResult) -> dict[Key, Event]:
     if result.mode is not Mode.RUN or urgent_until(result.cr, result.now) is None:
         return {}
     until = shorten(result.cr.meta.annotations[URGENT_UNTIL])
-    note = f"windows and freezes are lifted until {until} by the annotation {URGENT_UNTIL}; budgets still apply"
+    note = f"the annotation {URGENT_UNTIL} overrides windows and freezes until {until}; budgets still apply"
     return {("UrgentOverride", "", until): Event(EventType.WARNING, "UrgentOverride", "Reconcile", note)}
 
 

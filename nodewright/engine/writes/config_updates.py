@@ -263,7 +263,7 @@ def _waits_for(
     text = f"the package has not completed on {_named(unfinished)}"
     if ignored := [node for node in unfinished if facts[node].ignored]:
         text += (
-            f"; the label {keys.IGNORE_LABEL} keeps it from completing on {_named(ignored)}: "
+            f"; the label {keys.IGNORE_LABEL} keeps the package from completing on {_named(ignored)}: "
             "remove the label, deselect the node, or delete the node"
         )
     return text

@@ -64,7 +64,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     accept = f"kubectl nodewright health accept {name} {facts.name}"
     if state.phase is Phase.FAILED:
         release = (
-            f"you apply a fixed version or configuration, or the checks pass on a retry; to waive them, run: {accept}"
+            f"you apply a fixed version or configuration, or the checks pass on a retry. To waive them, run: {accept}"
         )
         retry = f"kubectl nodewright health retry {name} {facts.name}"
         return Reason(Code.HEALTH_FAILED, state.failure_text, release, seconds(state.since) or None, command=retry)
@@ -72,13 +72,13 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     code, phase = state.code, "soaking" if state.phase is Phase.SOAKING else "verifying health"
     if not state.since:
         text = f"{phase} is suspended while another NodeWright disrupts the node"
-        return Reason(code, text, "that disruption ends; the health timers then restart", command=command)
+        return Reason(code, text, "that disruption ends, which restarts the health timers", command=command)
     if state.failure is not None and state.failure.unknown:
         text, release = f"{phase}: {state.failure}", f"the hook responds, or you run: {accept}"
     elif state.failure is not None:
         soaks = state.phase is Phase.SOAKING
         end = _at(state.failing_since, health.stable_seconds) if soaks else _at(state.since, health.timeout_seconds)
-        text, release = f"{phase}: {state.failure}", f"the check passes; otherwise the node fails at {end}"
+        text, release = f"{phase}: {state.failure}", f"the check passes. Otherwise the node fails at {end}"
     elif state.phase is Phase.SOAKING:
         text, release = f"soaking until {_at(state.since, health.soak_seconds)}", "the checks still pass at that time"
     elif state.passing_since:

@@ -60,7 +60,7 @@ def job_deletes(
             why = f"its pod cannot start, and {others}"
         if why is None and not view.terminating:
             fresh, due = needs_fresh_job(facts.node, view, context.now)
-            why = "it was resumed and got no pod" if fresh else None
+            why = "it has had no pod since it was resumed" if fresh else None
             if due is not None:
                 wakes.append(due)
         if why is None:
@@ -125,7 +125,7 @@ def _hands_over(view: JobView, facts: NodeFacts) -> str | None:
     """Return a reason to delete a completed interrupt Job if the next interrupt needs the same Job name (JOB-8)."""
     if facts.group is None or view.name != facts.group.job_name or view.terminating or not view.claim.marked:
         return None
-    return "another interrupt needs its name" if view.evidence.verdict is Verdict.COMPLETE else None
+    return "the Job for the next interrupt needs the same name" if view.evidence.verdict is Verdict.COMPLETE else None
 
 
 def verdicts(facts: NodeFacts) -> tuple[JobVerdict | JobLogs, ...]:

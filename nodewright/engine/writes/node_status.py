@@ -92,9 +92,9 @@ def told(facts: NodeFacts, reason: Reason | None, now: float) -> Reason | None:
 
 
 _WARNING_RELEASE: Final[Mapping[Code, str]] = {
-    Code.IMAGE_PULL: "the image can be pulled; check its name, its version, the registry and the pull secret",
-    Code.NEVER_ACKNOWLEDGED: f"the kubelet responds; if it stays down, {WAY_OUT}",
-    Code.OVERDUE: f"the kubelet responds; if it stays down, {WAY_OUT}",
+    Code.IMAGE_PULL: "the image can be pulled. Check its name, its version, the registry and the pull secret",
+    Code.NEVER_ACKNOWLEDGED: f"the kubelet responds. If it stays down, {WAY_OUT}",
+    Code.OVERDUE: f"the kubelet responds. If it stays down, {WAY_OUT}",
     Code.UNRESPONSIVE: f"you {WAY_OUT}",
 }
 
@@ -136,7 +136,7 @@ def not_written(context: Context, facts: NodeFacts, status: Status) -> Reason | 
     if answer is None or (answer.passing and answer.count < _FAILURES):
         return None
     text = f"node {facts.name} could not be written: {what}{shorten(answer.text)}"
-    return Reason(Code.WRITE_FAILED, text, "the API server accepts the write; the operator keeps retrying", answer.at)
+    return Reason(Code.WRITE_FAILED, text, "the API server accepts a retry of the write", answer.at)
 
 
 def stands_still(context: Context, facts: NodeFacts, gate: Gate) -> bool:

@@ -174,7 +174,7 @@ def write_or_reason(
             return left_reason(configmap), None
         taken_by = _claimed_by(current, cr)
         if taken_by is not None:
-            text = f"ConfigMap {configmap} of package {name} is taken by {taken_by}"
+            text = f"ConfigMap {configmap} of package {name} already belongs to {taken_by}"
             return Reason(Code.CONFIG_TAKEN, text, "you rename one of the packages or NodeWrights"), None
         return _somebody_elses(configmap, name), None
     if not differs(current, body) and current.metadata.owner_references:

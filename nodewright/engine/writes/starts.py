@@ -72,7 +72,9 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
     gated = {package.name for package in behind}
     for package in facts.startable:
         if _has_just_been_interrupted(facts, package):
-            recorded = Reason(Code.INTERRUPT_RUNNING, "the end of the interrupt is being recorded", NEXT_PASS)
+            recorded = Reason(
+                Code.INTERRUPT_RUNNING, "the operator is recording that the interrupt has finished", NEXT_PASS
+            )
             starts.reason = starts.reason or recorded
         elif package.name not in gated or _may_pass(gate, facts):
             _start(context, facts, package, number, starts, wakes)
@@ -152,7 +154,7 @@ def _start(
         starts.reason = Reason(
             Code.JOB_REFUSED,
             text,
-            "the API server accepts the Job; the operator keeps retrying",
+            "the API server accepts a retry of the Job",
             answer.at,
             create.stage,
         )
@@ -167,7 +169,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
     scope, settings = context.scope, context.scope.settings
     package = scope.spec.packages[package_facts.name]
     if package_facts.stage is None or package_facts.entry is None:
-        raise ValueError(f"package {package_facts.name} is due without a stage")
+        raise ValueError(f"package {package_facts.name} is ready to start but has no stage or no entry in node state")
     run = package_facts.run or _token(
         scope.uid, node.metadata.uid, package_facts.entry.key, package_facts.stage, context.now
     )
@@ -225,7 +227,7 @@ def _start_interrupt(
     """
     scope, settings = context.scope, context.scope.settings
     if package.entry is None:
-        raise ValueError(f"package {package.name} is due for an interrupt without an entry")
+        raise ValueError(f"package {package.name} is ready for its interrupt but has no entry in node state")
     run = group.run or _token(scope.uid, node.metadata.uid, group.job_name, group.stage, context.now)
     reboots = settings.reapply_on_reboot and group.interrupt.type is InterruptType.REBOOT
     members = [_of_this_cr(scope, member) for member in group.members]

@@ -105,7 +105,7 @@ def an_image_cannot_be_pulled() -> Shown:
     return world
 
 
-@state("NeverAcknowledged", "has not acknowledged", "if it stays down", "kubectl describe node n1")
+@state("NeverAcknowledged", "has not acknowledged", "If it stays down", "kubectl describe node n1")
 def the_kubelet_is_silent() -> Shown:
     world = rollout()
     pod = world.start(APPLY)
@@ -124,7 +124,7 @@ def the_kubelet_is_silent_for_long() -> Shown:
     return world
 
 
-@state("StageOverdue", "past its stage timeout", "if it stays down", LOGS)
+@state("StageOverdue", "past its stage timeout", "If it stays down", LOGS)
 def a_kubelet_does_not_end_a_stage_in_time() -> Shown:
     world = rollout()
     pod = world.start(APPLY)

@@ -137,7 +137,7 @@ def test_a_failed_node_keeps_its_domain_open_until_it_is_ignored() -> None:
     world.outcomes["a1:kernel-1.0.0:apply"] = "fail"
     world.run()
     reason, message = world.shown()
-    assert (world.status("a1"), reason, "claims on a1" in message) == ("erroring", "DomainBusy", True)
+    assert (world.status("a1"), reason, "started on a1" in message) == ("erroring", "DomainBusy", True)
     world.now += 3601
     world.settle()
     assert world.shown("Stalled")[0] == "DomainBusy"

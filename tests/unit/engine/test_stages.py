@@ -169,7 +169,7 @@ def test_no_stage_starts_beside_a_pod_whose_job_is_gone() -> None:
     world.now += 61
     world.settle()
     assert [e.note for e in world.events if e.reason == "JobNotDeleted"] == [
-        f"pod {next(iter(world.pods))} on n1 has not ended since its Job was deleted; its package is waiting for it"
+        f"pod {next(iter(world.pods))} on n1 has not ended since its Job was deleted, so the package cannot continue"
     ]
     world.end_abandoned()
     world.settle()
