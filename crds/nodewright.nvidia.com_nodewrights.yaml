@@ -137,7 +137,7 @@ spec:
                 - Rolling
                 default: Batches
               prePullImages:
-                description: Pull the package and agent images to each node before its batch starts and it is cordoned.
+                description: Pull the package and agent images to each node in advance, before the node is cordoned.
                 type: boolean
                 default: false
               workloads:

@@ -248,7 +248,7 @@ class NodeWrightSpec(Model):
     )
     pre_pull_images: bool = Field(
         default=False,
-        description="Pull the package and agent images to each node before its batch starts and it is cordoned.",
+        description="Pull the package and agent images to each node in advance, before the node is cordoned.",
     )
     workloads: Workloads = Field(
         default_factory=Workloads, description="How the rollout handles protected pods and autoscalers."

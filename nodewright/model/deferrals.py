@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Deferrals:
-    """The nodes whose pods the operator must monitor, because protected pods may postpone (defer) those nodes.
+    """The nodes that may have to wait for protected pods to finish.
 
-    The operator must list the pods of the `listed` nodes periodically, and watch the pods of the `watched` nodes.
+    The operator polls the pods on the nodes in `listed`, and watches the pods on the nodes in `watched`.
     `oldest` is the time at which the longest-waiting node began to wait.
     """
 

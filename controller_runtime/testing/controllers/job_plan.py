@@ -91,10 +91,9 @@ def has_failed(job: Job, pod: Pod) -> bool:
 
 
 def verdict(job: Job, pods: Sequence[Pod], seen: Survey, now: datetime) -> Condition | None:
-    """Return the condition with which the Job is ending, or None if the Job continues.
+    """Return the Job's next ending condition, or None if the Job keeps running.
 
-    The condition is normally `SuccessCriteriaMet` or `FailureTarget`. If the Job's status already has `FailureTarget`,
-    return `Failed`.
+    A Job first gets `SuccessCriteriaMet` or `FailureTarget`. After `FailureTarget`, the next condition is `Failed`.
     """
     met = _true(job, "SuccessCriteriaMet")
     if met is not None:

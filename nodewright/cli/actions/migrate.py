@@ -109,7 +109,7 @@ def _left_cordoned(node: Node, taken: Collection[str]) -> Iterator[str]:
         cr = key.removeprefix(_OLD_CORDON)
         if key.startswith(_OLD_CORDON) and cr not in taken:
             yield (
-                f"stays cordoned: the old operator cordoned it for Skyhook {cr}, which is not taken over; "
+                f"stays cordoned: the old operator cordoned it for Skyhook {cr}, which no NodeWright replaces; "
                 f"run: kubectl uncordon {node.name}"
             )
 

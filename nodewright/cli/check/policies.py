@@ -21,7 +21,7 @@ async def maintenance_policies(target: Installation) -> Result | None:
         return None
     for policy in policies:
         if policy.faults:
-            message = f"{policy.name} is invalid and admits no node: {policy.faults[0]}"
+            message = f"{policy.name} is invalid, so none of its nodes may start: {policy.faults[0]}"
             return Result(Verdict.FAILED, message, _edit(policy.name))
     nodes = [msgspec.json.decode(raw, type=Node) for raw in await target.session.list(NODE, msgspec.Raw)]
     groups = dict.fromkeys(tuple(each for each in policies if each.selects(node.metadata.labels)) for node in nodes)

@@ -1,4 +1,4 @@
-"""Finds the unfinished nodes of the current batch, so that `explain` can say what other nodes wait for (CLI-10)."""
+"""Finds the unfinished nodes of the current batch, which `explain` names as the reason for a wait (CLI-10)."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -194,7 +194,7 @@ def _held(
         return Held(name, outcome.status.value, DUE, _due(outcome), _NOW, since, command)
     command = command_for(reason, cr=cr.name, node=name, package=package)
     since = since_of(sight, cr, name, reason)
-    release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends; no action is needed")
+    release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends by itself")
     then = then_for(reason, cr=cr.name, node=name, package=package, namespace=sight.stores.namespace)
     return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then)
 

@@ -160,9 +160,9 @@ class Printer:
             self.line("".join(map(self.painted, cells)))
 
     def painted(self, words: str, *, like: str = "") -> str:
-        """Color a status or state if the output is a terminal. Other text is returned unchanged.
+        """Color the text if it is a status or state and the output is a terminal.
 
-        To color any other text, pass the status whose color it should get as `like`.
+        To give other text the color of a status, pass that status as `like`.
         """
         code = _COLOURS.get(like or words.strip()) if self.flags.colour else None
         if not code:

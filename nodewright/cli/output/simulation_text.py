@@ -374,7 +374,7 @@ def cost_lines(cr: CrOutcome) -> list[str]:
     down = "No node was cordoned."
     if cost.most_out_of_service:
         hours, most = cost.out_of_service / 3600, counted(cost.most_out_of_service, "node")
-        down = f"Out of service: {hours:.2f} node-hours, at most {most} at the same time."
+        down = f"Out of service: {hours:.2f} node-hours, with a peak of {most} at the same time."
     ratio = f"; the rollout took {cr.finished_at / cost.ideal:.2f} times as long" if cr.finished_at else ""
     return [down, f"Ideal duration for its budget: {span_of_time(cost.ideal)}{ratio}.", *cost.advice]
 

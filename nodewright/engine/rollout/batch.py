@@ -58,8 +58,10 @@ class Round:
 class Result:
     """The outcome of planning one compartment: a `Decision` for each node, and the new batch state.
 
-    `decisions` has decisions for single nodes. Any other node gets the decision in `shared` for its `Cohort` (its group
-    of similar nodes). `urgent` means that the batch state must be stored before another node is selected.
+    `decisions` covers the nodes that were decided individually. `shared` covers all other nodes, with one decision
+    for each `Cohort` (a group of similar nodes).
+
+    `urgent` means that the batch state must be stored before another node is selected.
 
     `picked` names the newly selected nodes. Their positions in the rollout order are assigned afterwards, across
     all compartments (ROL-14).

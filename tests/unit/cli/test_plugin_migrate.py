@@ -244,7 +244,7 @@ def test_check_names_the_nodes_that_stay_cordoned_for_a_skyhook_that_nobody_take
     found = [each for each in world.run("migrate check -o json").json if each["action"] == "leave"]
     assert [each["name"] for each in found] == ["n2", "n3"]
     assert found[0]["what"] == (
-        "stays cordoned: the old operator cordoned it for Skyhook gone, which is not taken over; "
+        "stays cordoned: the old operator cordoned it for Skyhook gone, which no NodeWright replaces; "
         "run: kubectl uncordon n2"
     )
 

@@ -109,7 +109,8 @@ def test_text_page_and_json_have_the_figures(simulate):
     page = blob_of(played.outcome, played.timeline, title="")["crs"][0]
     assert all(page[key] == plain[key] for key in ("outOfServiceSeconds", "maxOutOfService", "idealSeconds"))
     assert (
-        f"{plain['outOfServiceSeconds'] / 3600:.2f} node-hours, at most 1 node" in cost_lines(played.outcome.crs[0])[0]
+        f"{plain['outOfServiceSeconds'] / 3600:.2f} node-hours, with a peak of 1 node"
+        in cost_lines(played.outcome.crs[0])[0]
     )
 
 
