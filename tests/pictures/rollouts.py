@@ -49,8 +49,16 @@ def take(camera: Camera) -> None:
             command = ["wait", f"nodewright/{_NAME}", "--for=jsonpath={.status.status}=complete", "--timeout=300s"]
             cluster.kubectl(*command, timeout=310)
             time.sleep(5)
-            for name, rows in {"dashboard-rollout": (0, 46), "dashboard-operator": (46, 70)}.items():
+            for name, rows in _dashboard_rows().items():
                 _draw(camera, name, rows, ask.address, start, time.time())
+
+
+def _dashboard_rows() -> dict[str, tuple[int, int]]:
+    """The grid rows that each picture shows. The MaintenancePolicies section is left out: this rollout has none."""
+    panels = dashboard()["panels"]
+    top = {panel["title"]: panel["gridPos"]["y"] for panel in panels if panel["type"] == "row"}
+    bottom = max(panel["gridPos"]["y"] + panel["gridPos"]["h"] for panel in panels)
+    return {"dashboard-rollout": (0, top["MaintenancePolicies"]), "dashboard-operator": (top["Operator"], bottom)}
 
 
 def _draw(camera: Camera, name: str, rows: tuple[int, int], address: str, start: float, end: float) -> None:
