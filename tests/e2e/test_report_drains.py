@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from nodewright.cli.failure import CommandFailed
-from nodewright.cli.output import live_page
+from nodewright.cli.progress import live_page
 from nodewright.simulator.outcome import Ending, Outcome, cr_outcome
 from nodewright.simulator.report import blob_of, page_of
 from nodewright.simulator.timeline import Span, Timeline

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from nodewright.cli.output import live_page
+from nodewright.cli.progress import live_page
 from tests.e2e.browser import Browser
 from tests.e2e.test_report import page
 from tests.e2e.test_report_operated import TEXT, browser, pytestmark

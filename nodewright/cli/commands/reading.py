@@ -94,7 +94,7 @@ def watch(
     Example: kubectl nodewright watch gpu-tuning --web
     """
     from nodewright.cli.cluster.session import run
-    from nodewright.cli.output import watch as watching
+    from nodewright.cli.progress import watch as watching
 
     run(flags_of(context), lambda session: (watching.show_with_page if web else watching.show)(session, name))
 
@@ -114,7 +114,7 @@ def report(
     Example: kubectl nodewright report gpu-tuning -o rollout.html
     """
     from nodewright.cli.cluster.session import run
-    from nodewright.cli.output import report as action
+    from nodewright.cli.progress import report as action
 
     run(flags_of(context), lambda session: action.show(session, name, file))
 

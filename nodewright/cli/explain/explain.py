@@ -23,7 +23,7 @@ from nodewright.cli.explain.since import since_of
 from nodewright.cli.explain.standing_orders import with_their_time
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import Output
-from nodewright.cli.output.printer import Column, Table
+from nodewright.cli.output.printer import Column, Table, age
 from nodewright.engine.deletion.blockers import CONDITION
 from nodewright.model.node_state import State
 from nodewright.model.outcome import NodeOutcome
@@ -252,16 +252,6 @@ def _due(outcome: NodeOutcome) -> str:
     if starts:
         return f"starting {starts}"
     return "an update to the node is pending" if not outcome.plan.empty else "nothing is blocking the node"
-
-
-def age(seconds: float) -> str:
-    """Format a duration like kubectl's AGE column."""
-    whole = max(0, round(seconds))
-    if whole < 120:
-        return f"{whole}s"
-    if whole < 7200:
-        return f"{whole // 60}m"
-    return f"{whole // 3600}h" if whole < 48 * 3600 else f"{whole // 86400}d"
 
 
 # --- output ----------------------------------------------------------------------------------------------------------

@@ -23,7 +23,7 @@ from nodewright.cli.explain.policies import StoredPolicy, print_policies, read_p
 from nodewright.cli.explain.refusals import refusals
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Printer, Table
-from nodewright.cli.output.watch import View
+from nodewright.cli.progress.watch import View
 from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.reason import Code
 from nodewright.operator.caches import api_resources as resources

@@ -1,1 +1,1 @@
-"""Command output: tables, JSON and YAML, the live view, the report and the simulation summary."""
+"""Command output: tables, JSON and YAML, and the simulation summary. It does not read from the cluster."""

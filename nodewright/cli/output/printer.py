@@ -170,3 +170,13 @@ class Printer:
         coloured = f"\x1b[{code}m{printable(words)}\x1b[0m"
         self._painted.add(coloured)
         return coloured
+
+
+def age(seconds: float) -> str:
+    """Format a duration like kubectl's AGE column."""
+    whole = max(0, round(seconds))
+    if whole < 120:
+        return f"{whole}s"
+    if whole < 7200:
+        return f"{whole // 60}m"
+    return f"{whole // 3600}h" if whole < 48 * 3600 else f"{whole // 86400}d"

@@ -3,7 +3,7 @@
 import pytest
 
 from nodewright.api import keys
-from nodewright.cli.output.past_cordons import last_cordon
+from nodewright.cli.progress.past_cordons import last_cordon
 from nodewright.model.objects import Condition, Node, NodeStatus, ObjectMeta
 from nodewright.model.times import rfc3339
 from nodewright.simulator.timeline import Span

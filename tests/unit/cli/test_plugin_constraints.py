@@ -5,8 +5,8 @@ import json
 import pytest
 
 from nodewright.api.status import parse_status
-from nodewright.cli.output import watch
 from nodewright.cli.preview.plan import foresee
+from nodewright.cli.progress import watch
 from nodewright.engine import constraints
 from nodewright.manifests.reader import documents_in
 from tests.unit.cli.engine_sight import Shown

@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 
 from nodewright.cli.failure import CommandFailed
-from nodewright.cli.output import live_page
+from nodewright.cli.progress import live_page
 
 BLOB: dict[str, Any] = {"title": "Rollout of demo", "crs": []}
 

@@ -9,8 +9,8 @@ import pytest
 from controller_runtime.testing.api_server import EmbeddedClient
 from nodewright.api import keys
 from nodewright.api.status import parse_status
-from nodewright.cli.output import watch as watching
-from nodewright.cli.output.watch import Pace, View
+from nodewright.cli.progress import watch as watching
+from nodewright.cli.progress.watch import Pace, View
 from tests.unit.cli.plugin_world import World
 
 STATUS: dict[str, Any] = {

@@ -18,10 +18,9 @@ from typing import Final
 from controller_runtime.transport import ApiError, TransportError
 from nodewright.api.status import CompartmentStatus, NodeWrightStatus, parse_status
 from nodewright.cli.cluster.session import Session, explained
-from nodewright.cli.explain.explain import age
 from nodewright.cli.failure import WrongUsage
 from nodewright.cli.flags import Output
-from nodewright.cli.output.printer import folded
+from nodewright.cli.output.printer import age, folded
 from nodewright.model.objects import NodeWrightObject
 from nodewright.words import printable, shortened
 
@@ -104,7 +103,7 @@ class View:
 
 async def show_with_page(session: Session, name: str | None) -> int:
     """Show progress in the terminal, and also serve a live web page until the command ends."""
-    from nodewright.cli.output import live_page, report
+    from nodewright.cli.progress import live_page, report
 
     if name is None:
         raise WrongUsage("--web shows a single rollout; name it: watch NAME --web")

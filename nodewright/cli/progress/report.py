@@ -18,8 +18,8 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight, listed, look
 from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import Output
-from nodewright.cli.output.past_cordons import completed_at, last_cordon
 from nodewright.cli.output.simulation_text import cost_lines
+from nodewright.cli.progress.past_cordons import completed_at, last_cordon
 from nodewright.engine.node.progress import seconds
 from nodewright.model import pick
 from nodewright.model.maintenance import nodes_that_go_together

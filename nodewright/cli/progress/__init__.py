@@ -1,0 +1,1 @@
+"""Shows the progress of a real rollout: `watch`, its live page, and `report`."""
