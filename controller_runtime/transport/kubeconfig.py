@@ -19,6 +19,7 @@ from controller_runtime.transport.credential_plugin import CredentialPlugin
 from controller_runtime.transport.errors import ConfigError
 from controller_runtime.transport.kubeconfig_files import COMPARE, Cluster, Context, Kubeconfig, User, merge_files
 from controller_runtime.transport.proxies import checked_proxy, proxy_of_environment
+from controller_runtime.transport.resolved import Resolved
 
 _logger = logging.getLogger(__name__)
 
@@ -68,12 +69,44 @@ async def load_config(
     Raises:
         ConfigError: no configuration was found, or it cannot be used.
     """
-    flags = overrides or Overrides()
+    return await _load(
+        kubeconfig, context, overrides or Overrides(), SERVICE_ACCOUNT, command=command, attended=attended
+    )
+
+
+async def resolve(
+    kubeconfig: str | None,
+    context: str | None,
+    *,
+    scratch: str = "",
+    service_account: Path = SERVICE_ACCOUNT,
+) -> Resolved:
+    """Find the same configuration as `load_config`, and return it as plain data. No certificate is parsed.
+
+    `service_account` is the directory of the pod's credentials. `scratch` is ignored, because nothing is written.
+
+    Raises:
+        ConfigError: no configuration was found, or it cannot be used.
+    """
+    path = Path(kubeconfig) if kubeconfig else None
+    return Resolved.of(await _load(path, context, Overrides(), service_account, check_certificates=False))
+
+
+async def _load(
+    kubeconfig: Path | None,
+    context: str | None,
+    flags: Overrides,
+    service_account: Path,
+    *,
+    command: bool = False,
+    attended: bool | None = False,
+    check_certificates: bool = True,
+) -> ClientConfig:
     files = _files(kubeconfig)
     merged = merge_files(files) if command or kubeconfig or context or not _prefers_pod() else Kubeconfig()
     may_use_pod = (command or _prefers_pod()) and not (kubeconfig or context or flags.server)
     if may_use_pod and _is_in_pod() and not (merged.current_context or flags.cluster):
-        merged = _of_service_account(with_token=not flags.token)
+        merged = _of_service_account(service_account, with_token=not flags.token)
     elif not files and not flags.server:
         raise ConfigError(f"no kubeconfig at {_searched(kubeconfig)}")
     chosen = _context(merged, context, flags, _searched(kubeconfig))
@@ -86,7 +119,8 @@ async def load_config(
         # As with kubectl: `--server http://localhost:8001` must not send the credentials of a context in clear text.
         return dataclasses.replace(config, impersonation=_impersonation(user))
     config = _with_user(config, user)
-    check_trust(config)
+    if check_certificates:
+        check_trust(config)
     attended = os.isatty(_STDERR) if attended is None else attended
     refresh: Callable[[], Awaitable[Credential]]
     if config.token or config.token_file or config.authorization:
@@ -125,20 +159,20 @@ def _prefers_pod() -> bool:
     return _is_in_pod() and not os.environ.get("KUBECONFIG")
 
 
-def _of_service_account(*, with_token: bool) -> Kubeconfig:
+def _of_service_account(folder: Path, *, with_token: bool) -> Kubeconfig:
     """Build a kubeconfig for the pod's service account.
 
     The kubeconfig contains the path of the token, not its value, because the kubelet rotates the token.
     """
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
-    token, namespace = SERVICE_ACCOUNT / "token", SERVICE_ACCOUNT / "namespace"
+    token, namespace = folder / "token", folder / "namespace"
     if not token.is_file():
         raise ConfigError(f"no kubeconfig, and the pod has no service account token at {token}")
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
     own = namespace.read_text(encoding="utf-8").strip() if namespace.is_file() else ""
     return Kubeconfig(
         current_context="pod",
-        clusters={"pod": Cluster(server=server, certificate_authority=str(SERVICE_ACCOUNT / "ca.crt"))},
+        clusters={"pod": Cluster(server=server, certificate_authority=str(folder / "ca.crt"))},
         users={"pod": User(token_file=str(token) if with_token else "")},
         contexts={"pod": Context(cluster="pod", user="pod", namespace=own)},
     )

@@ -20,10 +20,12 @@ NODES = ("node-0", "node-1", "node-2")
 PREFIX = "nodewright.nvidia.com/"
 STEP_SECONDS = 20.0
 BOOT_SECONDS = 90.0
+SOAK_SECONDS = 1200
 KINDS = {
     "Node": ("", "v1", "nodes"),
     "NodeWright": ("nodewright.nvidia.com", "v1alpha1", "nodewrights"),
     "DeploymentPolicy": ("nodewright.nvidia.com", "v1alpha1", "deploymentpolicies"),
+    "MaintenancePolicy": ("nodewright.nvidia.com", "v1alpha1", "maintenancepolicies"),
     "ConfigMap": ("", "v1", "configmaps"),
     "Job": ("batch", "v1", "jobs"),
     "Pod": ("", "v1", "pods"),
@@ -75,6 +77,27 @@ class Scene:
 
     def patch(self, body):
         self.request("PATCH", "NodeWright", CR, body)
+
+    @property
+    def status(self):
+        return self.request("GET", "NodeWright", CR)["status"]
+
+    def annotation(self, node, key):
+        """The JSON in the Node's annotation `KEY_fleet`; empty if there is none."""
+        annotations = self.request("GET", "Node", node)["metadata"].get("annotations", {})
+        return json.loads(annotations.get(f"{PREFIX}{key}_{CR}", "{}"))
+
+    def set_gpus(self, node, count):
+        gpus = {"nvidia.com/gpu": str(count)}
+        self.request("PATCH", "Node", f"{node}/status", {"status": {"capacity": gpus, "allocatable": gpus}})
+
+    def approve(self, batch):
+        self.patch({"metadata": {"annotations": {f"{PREFIX}approved": f"{self.status['revision']}/{batch}"}}})
+
+    async def until_phase(self, node, phase):
+        async with asyncio.timeout(3600):
+            while self.annotation(node, "health").get("phase") != phase:  # noqa: ASYNC110
+                await asyncio.sleep(1)
 
     def rules(self, *texts):
         rules = sys.modules[type(self.cluster.kubelets).__module__.rsplit(".", 2)[0] + ".rules"]
@@ -202,12 +225,108 @@ async def uninstalling(scene):
     await scene.until(node="node-1", container="tuning-uninstall")
 
 
+def _load_with_health(scene, **health):
+    for node in NODES:
+        scene.set_gpus(node, 8)
+    scene.cluster.load(manifest(**REBOOT))
+    scene.patch({"spec": {"health": {"checks": [{"name": "gpus", "allocatable": "nvidia.com/gpu"}], **health}}})
+
+
+async def verifying(scene):
+    _load_with_health(scene)
+    await scene.until_phase("node-1", "verifying")
+    await asyncio.sleep(10)
+
+
+async def soaking(scene):
+    _load_with_health(scene, soak=f"{SOAK_SECONDS}s")
+    await scene.until_phase("node-0", "soaking")
+    await asyncio.sleep(SOAK_SECONDS / 2)
+
+
+async def halted_by_check(scene):
+    _load_with_health(scene)
+    await scene.until(node="node-0", container="tools-apply")
+    scene.set_gpus("node-0", 7)
+    await scene.settle()
+
+
+async def halted_by_stage(scene):
+    scene.rules("node=node-0,package=tuning,stage=config:fail=1")
+    _load_with_health(scene)
+    await scene.settle()
+
+
+async def halted_by_deleted_node(scene):
+    await halted_by_check(scene)
+    scene.request("DELETE", "Node", "node-0")
+    await scene.settle()
+
+
+async def approval_pending(scene):
+    _load_with_health(scene, approveAfter=[1])
+    await scene.settle()
+
+
+async def approval_unseen(scene):
+    """The approval is given just as the operator stops."""
+    await approval_pending(scene)
+    scene.approve(1)
+
+
+async def approval_given(scene):
+    await approval_unseen(scene)
+    await scene.until(node="node-1", container="tuning-apply")
+
+
+async def approval_second(scene):
+    """The first batch is approved, and the second waits for its own approval."""
+    _load_with_health(scene, approveAfter=[1, 2])
+    await scene.settle()
+    scene.approve(1)
+    await scene.settle()
+
+
+async def claimed(scene):
+    """Only the MaintenancePolicy holds node-2."""
+    scene.cluster.load({**manifest(), "kind": "MaintenancePolicy", "spec": {"maxUnavailable": {"count": 1}}})
+    await asyncio.sleep(5)
+    scene.cluster.load(manifest(**REBOOT))
+    scene.patch({"spec": {"interruptionBudget": {"count": 3}}})
+    await scene.until(node="node-1", container="tuning-apply")
+
+
+def _load_with_pulls(scene):
+    scene.cluster.load(manifest(**REBOOT))
+    scene.patch({"spec": {"prePullImages": True}})
+
+
+async def pre_pulling(scene):
+    _load_with_pulls(scene)
+    await scene.until(node="node-1", stage="pull")
+
+
+async def pre_pulled(scene):
+    _load_with_pulls(scene)
+    await scene.until(node="node-0", container="tuning-config")
+
+
+async def pre_pull_failed(scene):
+    scene.rules("node=node-1,stage=pull:pull_failure")
+    _load_with_pulls(scene)
+    await scene.settle()
+
+
 ALWAYS = (
     complete, running_apply, running_config, running_upgrade, pulling, retrying, failed, paused, config_changed,
     config_changed_early,
 )  # fmt: skip
 BEFORE_INTERRUPTS = (unsupported,)
 SINCE_INTERRUPTS = (stopped, config_added, draining, interrupting, rebooting, rebooted, uninstalling)
+SINCE_HEALTH = (
+    verifying, soaking, halted_by_check, halted_by_stage, halted_by_deleted_node, approval_pending, approval_unseen,
+    approval_given, approval_second, claimed, pre_pulling, pre_pulled, pre_pull_failed,
+)  # fmt: skip
 
 
 def ran(ledger):
@@ -240,6 +359,11 @@ def _is_first_release():
     return Path("nodewright/simulator/virtual_time.py").exists()
 
 
+def _has_health():
+    """Health checks, MaintenancePolicies and pre-pulls were released together."""
+    return Path("nodewright/api/health.py").exists()
+
+
 async def record(situation):
     """The lines of a situation's file."""
     from nodewright.cli import simulated_operator
@@ -253,12 +377,13 @@ async def record(situation):
         cluster.start_operator(simulated_operator.real_operator(where, lambda cr, outcomes: None))
         scene = Scene(cluster)
         await situation(scene)
-        objects = [item for kind in KINDS for item in scene.items(kind)]
+        kinds = [kind for kind in KINDS if kind != "MaintenancePolicy" or _has_health()]
+        objects = [item for kind in kinds for item in scene.items(kind)]
         # The pods of Jobs whose success is recorded would be half of the file, and nothing reads them.
         done = {
             job["metadata"]["name"]
             for job in scene.items("Job")
-            if job["status"].get("succeeded") and f"{PREFIX}state-recorded" in job["metadata"]["annotations"]
+            if job["status"].get("succeeded") and f"{PREFIX}state-recorded" in job["metadata"].get("annotations", ())
         }
         kept = [o for o in objects if o["kind"] != "Pod" or o["metadata"]["labels"].get("job-name") not in done]
         return [{"time": asyncio.get_running_loop().time(), "ran": ran(scene.ledger)}, *kept]
@@ -273,7 +398,11 @@ def _record_all(folder):
         from controller_runtime.testing.virtual_time import run_virtually
 
     folder.mkdir(parents=True, exist_ok=True)
-    for situation in (*ALWAYS, *(BEFORE_INTERRUPTS if first else SINCE_INTERRUPTS)):
+    for situation in (
+        *ALWAYS,
+        *(BEFORE_INTERRUPTS if first else SINCE_INTERRUPTS),
+        *(SINCE_HEALTH if _has_health() else ()),
+    ):
         lines = run_virtually(functools.partial(record, situation))
         text = "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
         (folder / f"{situation.__name__}.jsonl").write_text(text)

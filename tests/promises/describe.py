@@ -74,6 +74,20 @@ def python():
                 yield from _names(f"{name}:{each}", getattr(module, each))
 
 
+def internals():
+    """A line for each other module, with its names that have no leading underscore: `internal MODULE f(a); C; .m()`."""
+    for name, tree in sources():
+        defined = [] if PUBLIC.fullmatch(name) else sorted({each for each in _defined(tree) if each[0] != "_"})
+        entries = []
+        for each in defined:
+            value = getattr(importlib.import_module(name), each)
+            head, *members = (line.removeprefix("python ") for line in _names(each, value))
+            fields = {f".{field}" for field in re.findall(r"\w+", head)}  # the constructor's parameters cover these
+            entries += [head, *sorted({member.removeprefix(each) for member in members} - fields)]
+        if entries:
+            yield f"internal {name} {'; '.join(entries)}"
+
+
 def _defined(tree):
     for node in tree.body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
@@ -262,7 +276,7 @@ def _served(situation, folder):
         loop.call_soon_threadsafe(loop.stop)
 
 
-PARTS = {part.__name__: part for part in (python, commands, literals, settings, schemas, metrics, outputs)}
+PARTS = {part.__name__: part for part in (python, internals, commands, literals, settings, schemas, metrics, outputs)}
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore", DeprecationWarning)

@@ -1,4 +1,4 @@
-"""What the first release offered and the second had lost behaves as it did. `test_surface.py` checks that it exists."""
+"""What one release offered and a later one had lost behaves as it did. `test_surface.py` checks that it exists."""
 
 import asyncio
 import json
@@ -22,6 +22,7 @@ from controller_runtime.queue import Priority, WorkQueue
 from controller_runtime.testing.api_server import ApiServer, EmbeddedClient
 from controller_runtime.testing.api_server.embedded_cluster import EmbeddedCluster
 from controller_runtime.transport import Client, Resource, load_config
+from controller_runtime.transport.kubeconfig import Resolved, resolve
 from nodewright.api.quantities import same_quantity
 from tests.promises.upgraded import virtually
 
@@ -149,3 +150,42 @@ def test_installed_shell_completion_completes_a_command(program, tmp_path):
     done = subprocess.run(["bash", "-c", script], env=environment, capture_output=True, text=True, timeout=60)
 
     assert done.stdout == "simulate\n", done.stderr
+
+
+ISSUED = {"apiVersion": "client.authentication.k8s.io/v1beta1", "kind": "ExecCredential", "status": {"token": "new"}}
+
+
+@pytest.mark.parametrize(
+    ("user", "expected"),
+    [
+        ({"token": "t", "as": "ops"}, {"authorization": "Bearer t", "impersonation": (("Impersonate-User", "ops"),)}),
+        (
+            {"exec": {"apiVersion": ISSUED["apiVersion"], "command": "echo", "args": [json.dumps(ISSUED)]}},
+            {"authorization": "Bearer new", "renewable": True},
+        ),
+    ],
+)
+def test_resolve_returns_a_kubeconfig_as_plain_data(tmp_path, user, expected):
+    config = {
+        "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:6443"}}],
+        "users": [{"name": "u", "user": user}],
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u", "namespace": "team"}}],
+    }
+    (tmp_path / "config").write_text(json.dumps(config))
+
+    found = asyncio.run(resolve(str(tmp_path / "config"), "x", scratch=str(tmp_path)))
+
+    assert found == Resolved(server="https://127.0.0.1:6443", namespace="team", **expected)
+
+
+def test_resolve_reads_the_given_service_account_directory(tmp_path, monkeypatch):
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "443")
+    for name in ("token", "ca.crt", "namespace"):
+        (tmp_path / name).write_text("own")
+
+    found = asyncio.run(resolve(None, None, scratch=str(tmp_path), service_account=tmp_path))
+
+    files = {"ca_file": str(tmp_path / "ca.crt"), "token_file": str(tmp_path / "token")}
+    assert found == Resolved(server="https://127.0.0.1:443", namespace="own", **files)

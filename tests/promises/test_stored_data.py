@@ -30,6 +30,10 @@ ENDS_BY_ITSELF = {
     "unsupported": REBOOTED,
     "interrupting": REBOOTED,
     "rebooted": REBOOTED,
+    "verifying": REBOOTED,
+    "approval_unseen": REBOOTED,
+    "approval_given": REBOOTED,
+    "pre_pulling": REBOOTED,
     "uninstalling": INSTALLED + on_all("tuning 1.0.0 uninstall"),
 }
 ENDS_WHEN_RESUMED = {
@@ -167,7 +171,7 @@ async def test_a_drain_stays_blocked_and_keeps_its_cordon_and_its_start(commit, 
 @each("rebooting")
 @virtually
 async def test_a_node_that_is_down_for_its_reboot_is_awaited_and_not_rebooted_again(commit, situation):
-    """SAF-5 too: the reboot Jobs of that release have no boot ID annotation."""
+    """SAF-5 too: the reboot Jobs of da11877 have no boot ID annotation."""
     async with upgraded(commit, situation) as scene:
         await scene.keep_rebooting("node-1")
         scene.start()

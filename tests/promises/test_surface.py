@@ -43,7 +43,7 @@ def offered():
 
 
 def test_every_kind_of_line_is_checked():
-    assert {line.split()[0] for line in LISTED} == {*DESCRIBED, "module", "module-flag", "python"}
+    assert {line.split()[0] for line in LISTED} == {*DESCRIBED, "internal", "module", "module-flag", "python"}
 
 
 @pytest.mark.parametrize("kind", DESCRIBED)
@@ -64,21 +64,43 @@ def test_every_module_can_be_imported_unless_its_code_was_deleted():
     assert missing == DELETED, "a moved module needs a row in moved.py, a deleted one a line in deleted.txt"
 
 
-def test_every_public_name_exists_and_takes_the_arguments_that_it_took():
+def internal_names():
+    """The entries of the `internal` lines, each in the form of a `python` line."""
+    for line in of_kind("internal"):
+        module, _, entries = line.partition(" ")
+        owner = ""
+        for entry in entries.split("; "):
+            if entry.startswith("."):
+                yield f"{module}:{owner}{entry}"
+            else:
+                owner = entry.partition("(")[0]
+                yield f"{module}:{entry}"
+
+
+def is_model_field(path):
+    """Pydantic removes a model's fields from the class."""
+    owner, _, field = path.rpartition(".")
+    try:
+        return field in pkgutil.resolve_name(owner).model_fields
+    except (ImportError, AttributeError):
+        return False
+
+
+@pytest.mark.parametrize("names", [of_kind("python"), set(internal_names())], ids=["public", "internal"])
+def test_every_name_exists_and_takes_the_arguments_that_it_took(names):
     problems = []
-    for line in sorted(of_kind("python") - OVERLOADED):
+    for line in sorted(names - OVERLOADED):
         path, bracket, rest = line.partition("(")
-        owner, _, field = path.rpartition(".")
         try:
             value = pkgutil.resolve_name(path)
         except (ImportError, AttributeError):
-            if ":" not in owner or field not in getattr(pkgutil.resolve_name(owner), "model_fields", ()):
+            if not is_model_field(path):
                 problems.append(f"{path} is gone")
             continue
         if bracket:
             problems += [f"{path}: {each}" for each in differences(f"({rest}", parameters(value))]
 
-    assert problems == []
+    assert not problems, "\n".join(["a moved name needs a row in moved.py, a new parameter a default", *problems])
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from controller_runtime.testing.kubelets import Timing
 from controller_runtime.testing.virtual_time import run_virtually
 from nodewright.simulator.embedded_cluster import EmbeddedCluster
 from nodewright.simulator.simulated_operator import real_operator
-from tests.promises.capture import BOOT_SECONDS, CR, NODES, PREFIX, STEP_SECONDS, STORED, Scene, ran, read, restore
+from tests.promises.capture import BOOT_SECONDS, CR, PREFIX, STEP_SECONDS, STORED, Scene, ran, read, restore
 
 
 def commits_with(situation):
@@ -68,10 +68,6 @@ class Upgraded(Scene):
         """How often each stage has run, before and after the upgrade."""
         return Counter([*self.before, *self.since])
 
-    @property
-    def status(self):
-        return self.request("GET", "NodeWright", CR)["status"]
-
     def node(self, name):
         return self.request("GET", "Node", name)
 
@@ -95,6 +91,6 @@ async def upgraded(commit, situation):
     timing = Timing(step_seconds=STEP_SECONDS, boot_seconds=BOOT_SECONDS)
     async with EmbeddedCluster(seed=1, timing=timing, all_namespaces=True) as cluster:
         restore(cluster.server, objects)
-        await cluster.start(nodes=NODES)
+        await cluster.start(nodes=[item["metadata"]["name"] for item in objects if item["kind"] == "Node"])
         await asyncio.sleep(1)  # the kubelets take over the pods that run
         yield Upgraded(cluster, head["ran"], objects)
