@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any, Final
 
-from controller_runtime.testing.api_server.objects.schemas import METADATA_FIELDS, StructuralSchema
+from controller_runtime.schema.schemas import METADATA_FIELDS, StructuralSchema
 from nodewright.api import keys
 from nodewright.api.crd import deployment_policy_crd, maintenance_policy_crd, nodewright_crd
 from nodewright.api.shape import Fault

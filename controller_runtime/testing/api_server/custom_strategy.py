@@ -7,9 +7,9 @@ from copy import copy
 from dataclasses import dataclass
 from functools import cached_property
 
+from controller_runtime.schema.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.jsonpath import JsonPathError
 from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
-from controller_runtime.testing.api_server.objects.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.tables import TableLayout, layout_of
 from controller_runtime.testing.api_server.refusals import FieldProblem
 from controller_runtime.testing.api_server.strategy import Strategy, keep, text

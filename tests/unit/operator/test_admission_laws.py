@@ -17,8 +17,8 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
+from controller_runtime.schema.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.json_patches import json_patch
-from controller_runtime.testing.api_server.objects.schemas import StructuralSchema
 from controller_runtime.webhook.review import ReviewError, decode_review
 from nodewright.api import keys
 from nodewright.api.crd import deployment_policy_crd, nodewright_crd

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Final
 
+from controller_runtime.schema.values import JsonObject, JsonValue, copied, same
 from controller_runtime.testing.api_server.objects.field_sets import (
     FieldPath,
     FieldSet,
@@ -39,7 +40,6 @@ from controller_runtime.testing.api_server.objects.typed_objects import (
     remove,
     with_named,
 )
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, same
 
 MOST_UPDATERS: Final = 10
 """The maximum number of Update entries in `managedFields`.

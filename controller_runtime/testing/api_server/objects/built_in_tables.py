@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Any, Final
 
+from controller_runtime.schema.values import JsonObject, JsonValue
 from controller_runtime.testing.api_server.objects.ages import UNKNOWN, age, duration, parse_time
 from controller_runtime.testing.api_server.objects.columns import AGE, NAME, Column, name_of
 from controller_runtime.testing.api_server.objects.pod_rows import pod_cells
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue
 
 _ROLE: Final = "node-role.kubernetes.io/"
 _NONE: Final = "<none>"

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from controller_runtime.testing.api_server.objects.values import JsonObject
+from controller_runtime.schema.values import JsonObject
 
 
 @dataclass(frozen=True, kw_only=True)

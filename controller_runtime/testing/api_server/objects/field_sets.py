@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import TypeAlias
 
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, go_float, go_quoted
+from controller_runtime.schema.values import JsonObject, JsonValue, go_float, go_quoted
 
 FieldPath: TypeAlias = tuple[str, ...]
 FieldSet: TypeAlias = frozenset[FieldPath]

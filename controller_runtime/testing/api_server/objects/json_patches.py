@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable
 from typing import Any, Final
 
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, json_kind, same
+from controller_runtime.schema.values import JsonObject, JsonValue, copied, json_kind, same
 
 MOST_OPERATIONS: Final = 10_000
 """The maximum number of operations in a JSON patch. The API server rejects a longer patch with 413."""

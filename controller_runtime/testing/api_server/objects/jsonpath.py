@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
-from controller_runtime.testing.api_server.objects.values import JsonValue
+from controller_runtime.schema.values import JsonValue
 
 Step = Callable[[JsonValue], Iterator[JsonValue]]
 

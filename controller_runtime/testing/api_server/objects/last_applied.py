@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
 
+from controller_runtime.schema.values import JsonObject
 from controller_runtime.testing.api_server.objects.apply import ApplyConflict
 from controller_runtime.testing.api_server.objects.apply import apply as apply_strictly
 from controller_runtime.testing.api_server.objects.field_sets import FieldSet
 from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
 from controller_runtime.testing.api_server.objects.typed_objects import TypedObjectError, compare, fields_of
-from controller_runtime.testing.api_server.objects.values import JsonObject
 
 ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _KUBECTL: Final = "kubectl"

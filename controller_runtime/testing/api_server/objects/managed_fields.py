@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from controller_runtime.schema.values import JsonObject, go_quoted
 from controller_runtime.testing.api_server.objects.field_sets import FieldSet, from_fields_v1, to_fields_v1
-from controller_runtime.testing.api_server.objects.values import JsonObject, go_quoted
 
 _OPERATIONS: Final = ("Apply", "Update")
 

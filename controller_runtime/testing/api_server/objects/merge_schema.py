@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue
+from controller_runtime.schema.values import JsonObject, JsonValue
 
 
 class ListType(enum.Enum):

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from controller_runtime.schema.values import JsonObject, JsonValue
 from controller_runtime.testing.api_server.objects.ages import age, parse_time
 from controller_runtime.testing.api_server.objects.columns import name_of
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue
 
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
 Container = Mapping[str, Any]

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from controller_runtime.testing.api_server.objects.values import go_quoted
+from controller_runtime.schema.values import go_quoted
 
 
 class SelectorError(ValueError):

@@ -9,9 +9,7 @@ rejects them with 415.
 from operator import itemgetter
 from typing import Final
 
-from controller_runtime.testing.api_server.objects.json_patches import PatchError
-from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
-from controller_runtime.testing.api_server.objects.values import (
+from controller_runtime.schema.values import (
     JsonObject,
     JsonValue,
     copied,
@@ -20,6 +18,8 @@ from controller_runtime.testing.api_server.objects.values import (
     json_kind,
     same,
 )
+from controller_runtime.testing.api_server.objects.json_patches import PatchError
+from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
 
 _DIRECTIVE: Final = "$patch"
 _RETAIN: Final = "$retainKeys"

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, TypeAlias
 
+from controller_runtime.schema.values import JsonObject, JsonValue, go_float
 from controller_runtime.testing.api_server.objects.ages import age, parse_time
 from controller_runtime.testing.api_server.objects.built_in_tables import BUILT_IN
 from controller_runtime.testing.api_server.objects.columns import AGE, NAME, Column, name_of
 from controller_runtime.testing.api_server.objects.jsonpath import JsonPath
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, go_float
 
 __all__ = ["Column", "TableLayout", "layout_of"]
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
+from controller_runtime.schema.values import JsonObject, JsonValue, copied, same
 from controller_runtime.testing.api_server.objects.field_sets import (
     FieldPath,
     FieldSet,
@@ -18,7 +19,6 @@ from controller_runtime.testing.api_server.objects.field_sets import (
     value_element,
 )
 from controller_runtime.testing.api_server.objects.merge_schema import ListType, MapType, MergeSchema
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied, same
 
 
 class TypedObjectError(ValueError):

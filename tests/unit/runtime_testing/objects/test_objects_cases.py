@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from controller_runtime.schema.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.apply import ApplyConflict, ApplyError, update_managers
 from controller_runtime.testing.api_server.objects.last_applied import apply
 from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
@@ -15,7 +16,6 @@ from controller_runtime.testing.api_server.objects.patches import (
     merge_patch,
     strategic_merge_patch,
 )
-from controller_runtime.testing.api_server.objects.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.selectors import FieldQuery, LabelQuery, SelectorError
 from controller_runtime.testing.api_server.objects.tables import layout_of
 from tests.contract.objects_apply_cases import APPLIES, ApplyCase, Step

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from controller_runtime.schema.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.ages import age, duration, parse_time
 from controller_runtime.testing.api_server.objects.apply import MOST_UPDATERS, ApplyConflict, apply, update_managers
 from controller_runtime.testing.api_server.objects.json_patches import MOST_OPERATIONS
@@ -17,7 +18,6 @@ from controller_runtime.testing.api_server.objects.jsonpath import JsonPath, Jso
 from controller_runtime.testing.api_server.objects.merge_schema import ListType, MapType, MergeSchema
 from controller_runtime.testing.api_server.objects.merge_tables import schema_of
 from controller_runtime.testing.api_server.objects.patches import PatchError, json_patch, strategic_merge_patch
-from controller_runtime.testing.api_server.objects.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.selectors import FieldQuery, LabelQuery
 from controller_runtime.testing.api_server.objects.tables import layout_of
 

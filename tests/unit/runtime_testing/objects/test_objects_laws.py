@@ -7,13 +7,13 @@ from typing import Any
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
+from controller_runtime.schema.schemas import StructuralSchema
+from controller_runtime.schema.values import same
 from controller_runtime.testing.api_server.objects.apply import ApplyConflict, apply, update_managers
 from controller_runtime.testing.api_server.objects.field_sets import FieldPath, from_fields_v1, to_fields_v1
 from controller_runtime.testing.api_server.objects.merge_schema import MergeSchema
 from controller_runtime.testing.api_server.objects.patches import json_patch, merge_patch, strategic_merge_patch
-from controller_runtime.testing.api_server.objects.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.typed_objects import compare, merge
-from controller_runtime.testing.api_server.objects.values import same
 from tests.contract.objects_cases import WIDGET_SCHEMA
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)

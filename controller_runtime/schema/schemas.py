@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from controller_runtime.testing.api_server.objects import cel
-from controller_runtime.testing.api_server.objects.field_errors import ErrorType, FieldError
-from controller_runtime.testing.api_server.objects.schema_validation import list_errors, value_errors
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, copied
+from controller_runtime.schema import cel
+from controller_runtime.schema.field_errors import ErrorType, FieldError
+from controller_runtime.schema.schema_validation import list_errors, value_errors
+from controller_runtime.schema.values import JsonObject, JsonValue, copied
 
 __all__ = ["ErrorType", "FieldError", "StructuralSchema"]
 

@@ -14,7 +14,7 @@ from datetime import date, datetime
 from functools import lru_cache
 from typing import Final
 
-from controller_runtime.testing.api_server.objects.field_errors import (
+from controller_runtime.schema.field_errors import (
     ErrorType,
     FieldError,
     duplicate,
@@ -24,7 +24,7 @@ from controller_runtime.testing.api_server.objects.field_errors import (
     too_long,
     too_many,
 )
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue, go_float, go_quoted, same
+from controller_runtime.schema.values import JsonObject, JsonValue, go_float, go_quoted, same
 
 
 def value_errors(value: JsonValue, schema: JsonObject, path: str) -> list[FieldError]:

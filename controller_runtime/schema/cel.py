@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from controller_runtime.testing.api_server.objects.field_errors import ErrorType, FieldError, invalid
-from controller_runtime.testing.api_server.objects.values import JsonObject, JsonValue
+from controller_runtime.schema.field_errors import ErrorType, FieldError, invalid
+from controller_runtime.schema.values import JsonObject, JsonValue
 
 _PATH: Final = r"self((?:\.[A-Za-z_]\w*)*)"
 _TERM: Final = re.compile(

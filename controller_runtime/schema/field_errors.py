@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from controller_runtime.testing.api_server.objects.values import JsonValue, go_float, go_quoted
+from controller_runtime.schema.values import JsonValue, go_float, go_quoted
 
 
 class ErrorType(StrEnum):
