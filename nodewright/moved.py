@@ -183,6 +183,7 @@ MOVED = {
     ),
     "nodewright.simulator.kubelets": "controller_runtime.testing.kubelets",
     "nodewright.simulator.ledger": "controller_runtime.testing.ledger",
+    "nodewright.simulator.outcome:of_any_node": "nodewright.node_texts:of_any_node",
     "nodewright.simulator.rules": "controller_runtime.testing.rules",
     "nodewright.simulator.virtual_time": "controller_runtime.testing.virtual_time",
     "nodewright.simulator.workload_pods": "controller_runtime.testing.workload_pods",

@@ -2,12 +2,11 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from difflib import get_close_matches
 from typing import Any
 
 from nodewright.api.calendar import WEEK, longest_window
 from nodewright.api.durations import SECOND, DurationError, duration_seconds, format_duration
-from nodewright.api.instants import NOT_AN_INSTANT, parse_instant, zone_names
+from nodewright.api.instants import NOT_AN_INSTANT, intended_zone, parse_instant, zone_names
 from nodewright.api.maintenance_policy import (
     TIME_OF_DAY_PATTERN,
     Freeze,
@@ -48,7 +47,17 @@ def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[st
                 "has no effect without windows; add a window or remove this field",
             )
         )
-    return warnings
+    return [*warnings, *_empty_list_warnings(spec)]
+
+
+def _empty_list_warnings(spec: MaintenancePolicySpec) -> Iterator[Fault]:
+    """Warn about empty lists that read like "never" and mean "always"."""
+    if not spec.windows and "windows" in spec.model_fields_set:
+        yield Fault("spec.windows", [], "allows work at any time; to allow none, add a freeze")
+    for index, window in enumerate(spec.windows):
+        if not window.days and "days" in window.model_fields_set:
+            message = "opens the window every day; list the days, or remove this field"
+            yield Fault(child("spec.windows", index, "days"), [], message)
 
 
 def _faults(spec: MaintenancePolicySpec) -> Iterator[Fault]:
@@ -63,8 +72,9 @@ def _faults(spec: MaintenancePolicySpec) -> Iterator[Fault]:
     if spec.topology is not None:
         yield from label_faults({spec.topology.key: ""}, "spec.topology.key")
     if spec.time_zone not in zone_names():
-        meant = get_close_matches(spec.time_zone[:64], sorted(zone_names()), n=1) or ["Europe/Berlin"]
-        yield Fault("spec.timeZone", spec.time_zone, f"is not an IANA time zone; write it like {meant[0]}")
+        meant = intended_zone(spec.time_zone)
+        advice = f"write it like {meant}" if meant else "write it as Area/City; `timedatectl list-timezones` lists them"
+        yield Fault("spec.timeZone", spec.time_zone, f"is not an IANA time zone; {advice}")
     invalid = [
         fault for index, each in enumerate(spec.windows) for fault in _window_faults(each, child("spec.windows", index))
     ]

@@ -36,7 +36,7 @@ from nodewright.api.quantities import QuantityError, parse_quantity
 from nodewright.api.selectors import Canonical, LabelSelector, selector_faults
 from nodewright.api.shape import Fault, bounds_faults, child, entry, merge_faults, parse_leniently
 from nodewright.api.tolerations import toleration_faults
-from nodewright.api.versions import LONGEST_VERSION, is_version
+from nodewright.api.versions import LONGEST_VERSION, is_version, version_problem
 from nodewright.api.workloads import Pacing
 
 PACKAGE_NAME: Final = re.compile(r"[a-z][-a-z0-9]{0,41}[a-z]")
@@ -141,9 +141,20 @@ def _budget_of_spec_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
         yield Fault("spec.interruptionBudget", written, "has both percent and count; set only one")
 
 
+def package_name_problem(name: str) -> str:
+    """Say which part of ADM-8 an invalid package name breaks."""
+    if found := re.search(r"[^-a-z0-9]", name):
+        return f"it contains {found[0]!r}, but only lower-case letters, digits and `-` are allowed"
+    if not 2 <= len(name) <= 43:
+        return "it must have 2 to 43 characters"
+    if not name[0].isalpha():
+        return "it must start with a letter"
+    return f"it must end with a letter, like {name[:39].rstrip('-')}-pkg"
+
+
 def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
     if PACKAGE_NAME.fullmatch(name) is None:
-        yield Fault(path, name, f"is not a valid package name; it must match ^{PACKAGE_NAME.pattern}$")
+        yield Fault(path, name, f"is not a valid package name; {package_name_problem(name)}")
     if package.name is not None:
         yield Fault(child(path, "name"), package.name, "must not be set; the package's key is its name")
     yield from _version_faults(package.version, child(path, "version"))
@@ -169,7 +180,7 @@ def _version_faults(version: str, path: str) -> Iterator[Fault]:
     if not version:
         yield Fault(path, None, "is required")
     elif not is_version(version):
-        yield Fault(path, version, "is not semver; write it like 1.2.3, without a leading v")
+        yield Fault(path, version, f"is not semver; {version_problem(version)}")
     elif len(version) > LONGEST_VERSION:
         yield Fault(path, version, f"is longer than {LONGEST_VERSION} characters")
 

@@ -1,5 +1,6 @@
 """Validates package versions as strict semver, and compares them to tell an upgrade from a downgrade (ADM-9, CHG-6)."""
 
+import re
 from enum import Enum
 from typing import Final
 
@@ -29,6 +30,34 @@ class VersionChange(Enum):
 def is_version(text: str) -> bool:
     """Whether `text` is valid semver without a leading `v` (ADM-9)."""
     return _parse(text) is not None
+
+
+def version_problem(text: str) -> str:
+    """Say why `text` is not semver, and how to write it."""
+    if text.startswith(("v", "V")):
+        return "write it like 1.2.3, without a leading v"
+    tag = "if the image's tag differs, also set containerSHA"
+    if len(text) <= LONGEST_VERSION and is_version(fixed := re.sub(r"\b0+(?=[0-9]+\b)", "", text)):
+        return f"a number must not have a leading zero, so write {fixed}; {tag}"
+    if found := re.search(r"[^-+.0-9a-zA-Z]", text):
+        return f"it contains {found[0]!r}, but only letters, digits, `.`, `-` and `+` are allowed"
+    if re.match(r"[0-9]+\.[0-9]+\.[0-9]+[-+]", text):
+        return "write its suffix like 1.2.3-rc.1, without an empty part or a second `+`"
+    return f"write three numbers, like 1.2.3 or 1.2.3-4; {tag}"
+
+
+def is_order_surprising(*, have: str, want: str) -> bool:
+    """Whether semver orders two versions against their numbers, as with `6.8.0-99-generic` and `6.8.0-100-generic`."""
+    old, new = _parse(have), _parse(want)
+    if old is None or new is None or old.finalize_version() != new.finalize_version():
+        return False
+    if not old.prerelease or not new.prerelease:
+        return (new.prerelease or "")[:1].isdigit()  # `1.0.0-2` looks like a rebuild of 1.0.0, but precedes it
+    return (_by_numbers(new.prerelease) < _by_numbers(old.prerelease)) != (new < old)
+
+
+def _by_numbers(text: str) -> list[str | int]:
+    return [int(part) if part.isdigit() else part for part in re.split("([0-9]+)", text)]
 
 
 def compare_versions(*, have: str, want: str) -> VersionChange:

@@ -111,22 +111,32 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
         yield Fault("spec.workloads.busyNodes", "Defer", message)
     if spec.hooks and settings.hook_endpoints is not None:
         yield from hook_warnings(spec.hooks, settings.hook_endpoints())
-    budget = spec.interruption_budget
     interrupted = [name for name, package in spec.packages.items() if package.interrupt or package.config_interrupts]
-    if budget is None and interrupted and not spec.deployment_policy:
-        message = (
-            f"is not set, so package {interrupted[0]} drains and interrupts all selected nodes at the same time; "
-            "set interruptionBudget or deploymentPolicy"
-        )
-        yield Fault("spec.interruptionBudget", None, message)
-    if budget is not None and budget.count is None and budget.percent is None and not spec.deployment_policy:
-        message = "sets no limit, so all selected nodes start at the same time; set count or percent"
-        yield Fault("spec.interruptionBudget", {}, message)
+    if not spec.deployment_policy:
+        yield from _budget_warnings(spec, interrupted)
     if interrupted and not spec.drain_config.ignore_daemon_sets:
         message = f"can make drains for package {interrupted[0]} endless, because DaemonSets recreate evicted pods"
         yield Fault("spec.drainConfig.ignoreDaemonSets", False, message)
     for name, package in spec.packages.items():
         yield from _package_warnings(package, entry("spec.packages", name), settings)
+
+
+def _budget_warnings(spec: NodeWrightSpec, interrupted: list[str]) -> Iterator[Fault]:
+    budget, path = spec.interruption_budget, "spec.interruptionBudget"
+    way_out = "set interruptionBudget or deploymentPolicy"
+    if budget is None and interrupted:
+        effect = f"package {interrupted[0]} drains and interrupts all selected nodes at the same time"
+        yield Fault(path, None, f"is not set, so {effect}; {way_out}")
+    elif budget is None and spec.health is not None and spec.packages:
+        effect = (
+            "all selected nodes change before a health check can halt the rollout "
+            "(a MaintenancePolicy's budget limits only interrupts)"
+        )
+        yield Fault(path, None, f"is not set, so {effect}; {way_out}")
+    elif budget is not None and not budget.is_set:
+        yield Fault(path, {}, "sets no limit, so all selected nodes start at the same time; set count or percent")
+    elif budget is not None and budget.percent == 0:
+        yield Fault(child(path, "percent"), 0, "still allows one node at a time; to start no node, use count: 0")
 
 
 def _package_warnings(package: Package, path: str, settings: WarningSettings) -> Iterator[Fault]:
@@ -141,6 +151,13 @@ def _package_warnings(package: Package, path: str, settings: WarningSettings) ->
         yield from _services_warnings(interrupt, where)
     if any(each.type is InterruptType.REBOOT for each in interrupts.values()):
         yield from _reboot_warnings(package, path, settings)
+    kind = package.interrupt.type if package.interrupt else InterruptType.NOOP
+    if package.config_map and not package.config_interrupts and kind is not InterruptType.NOOP:
+        message = (
+            f"is not set, so an edit of configMap is applied without the {kind.value} interrupt; "
+            'list the files that need it, or "*" for all'
+        )
+        yield Fault(child(path, "configInterrupts"), None, message)
     for index, variable in enumerate(package.env):
         if variable.get("name") in APPENDED_ENV:
             message = "has no effect: the operator overrides this variable"

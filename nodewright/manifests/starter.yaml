@@ -26,7 +26,7 @@ spec:
       image: registry.example.com/packages/tuning # without a tag
       version: 1.0.0 # the image's tag; raise it to upgrade
 
-      # Files that the package's scripts can read. A change is rolled out like a new version.
+      # Files that the package's scripts can read. An edit runs only the config stage again.
       configMap:
         tuning.conf: |
           vm.swappiness=1
@@ -34,6 +34,9 @@ spec:
       # Cordon and drain each node, then reboot it. Other types: service, restartAllServices, noop.
       # interrupt:
       #   type: reboot
+
+      # The interrupt above follows an install or upgrade. These follow an edit of a file in configMap.
+      # configInterrupts: {tuning.conf: {type: reboot}}
 
       # Allow `kubectl nodewright package uninstall tuning`. The package needs uninstall steps.
       # uninstall:

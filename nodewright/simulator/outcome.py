@@ -4,7 +4,6 @@ It is computed from a timeline and the final statuses. `Outcome.to_plain` is the
 identical for the same seed.
 """
 
-import re
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -236,16 +235,6 @@ def _plain(cr: CrOutcome) -> dict[str, Any]:
             for node in cr.unfinished
         ],
     }
-
-
-def of_any_node(text: str, node: str) -> str:
-    """Replace the names of the node and its Job in a text with placeholders, so that equal failures can be grouped.
-
-    A Job's name may contain only an altered or truncated form of the node's name. Job names are therefore also
-    recognized by the hash at their end (CON-12).
-    """
-    text = re.sub(rf"Job (?:\S*{re.escape(node)}\S*|[a-z0-9-]+-[0-9a-f]{{12}}(?![\w-]))", "its Job", text)
-    return re.sub(rf"(?:node )?(?<![\w.-]){re.escape(node)}(?![\w.-])", "the node", text)
 
 
 def cr_outcome(

@@ -6,7 +6,7 @@ The skeleton is a directory of plain files next to this module, in which PACKAGE
 from pathlib import Path
 from typing import Final
 
-from nodewright.api.validation import PACKAGE_NAME
+from nodewright.api.validation import PACKAGE_NAME, package_name_problem
 
 _SKELETON: Final = Path(__file__).with_name("skeleton")
 _PLACEHOLDER: Final = "PACKAGE"
@@ -19,7 +19,7 @@ class CannotMakeError(Exception):
 def make(name: str, where: Path) -> Path:
     """Create the package `name` in a new subdirectory of `where`, and return that directory."""
     if not PACKAGE_NAME.fullmatch(name):
-        raise CannotMakeError(f"{name!r} is not a valid package name: it must match ^{PACKAGE_NAME.pattern}$")
+        raise CannotMakeError(f"{name!r} is not a valid package name: {package_name_problem(name)}")
     target = where / name
     if target.exists():
         raise CannotMakeError(f"{target} already exists")

@@ -31,7 +31,7 @@ from nodewright.model.plan import Plan
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
-from nodewright.simulator.outcome import of_any_node
+from nodewright.node_texts import of_any_node, of_group
 from nodewright.words import counted
 
 DUE: Final = "Due"
@@ -338,15 +338,15 @@ def grouped(held: Iterable[Held]) -> dict[tuple[str, str], list[Held]]:
     for name in held:
         groups.setdefault((name.code, of_any_node(name.text, name.node)), []).append(name)
     told: dict[tuple[str, str], list[Held]] = {}
-    for (code, text), its in groups.items():
-        told.setdefault((code, text if its[1:] else its[0].text), []).extend(its)
+    for (code, _), its in groups.items():
+        told.setdefault((code, of_group(its[0].text, [each.node for each in its])), []).extend(its)
     return dict(sorted(told.items(), key=lambda item: (-len(item[1]), item[0])))
 
 
 def release_of(members: Sequence[Held]) -> str:
     """Return the "Unblocks when" text for a group of nodes."""
     first = members[0]
-    return of_any_node(first.release, first.node) if members[1:] else first.release
+    return of_group(first.release, [each.node for each in members])
 
 
 def _groups(held: Sequence[Held]) -> Table:

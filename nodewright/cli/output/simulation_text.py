@@ -14,7 +14,8 @@ from rich.table import Table
 from rich.text import Text
 
 from nodewright.model.reason import Code
-from nodewright.simulator.outcome import BudgetOutcome, CrOutcome, Ending, Failure, Outcome, Unfinished, of_any_node
+from nodewright.node_texts import of_any_node, of_group
+from nodewright.simulator.outcome import BudgetOutcome, CrOutcome, Ending, Failure, Outcome, Unfinished
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.simulator.timeline import COMPLETE, Batch, Saying, Span, Timeline
 from nodewright.words import counted, shortened
@@ -421,10 +422,9 @@ def _reasons(unfinished: Iterable[Unfinished]) -> Iterable[str]:
     for member in unfinished:
         text, release = of_any_node(member.text, member.node), of_any_node(member.release, member.node)
         groups.setdefault((member.status, member.code, text, release), []).append(member)
-    for (status, code, text, release), members in sorted(groups.items(), key=lambda group: -len(group[1])):
+    for (status, code, _, _), members in sorted(groups.items(), key=lambda group: -len(group[1])):
         nodes = [member.node for member in members]
-        if len(members) == 1:
-            text, release = members[0].text, members[0].release
+        text, release = of_group(members[0].text, nodes), of_group(members[0].release, nodes)
         why = f"{code}: {text}" if code else "no reason given"
         yield f"{len(nodes)} {status.replace('_', ' ')}: {shortened(nodes, SHOWN)}"
         yield f"  {why}{f'; unblocks when {release}' if release else ''}"

@@ -12,7 +12,8 @@ from typing import Any, Final
 
 import msgspec
 
-from nodewright.simulator.outcome import CrOutcome, Outcome, of_any_node
+from nodewright.node_texts import of_any_node
+from nodewright.simulator.outcome import CrOutcome, Outcome
 from nodewright.simulator.timeline import Timeline, Track
 from nodewright.simulator.unused_rules import unused_rule_note
 

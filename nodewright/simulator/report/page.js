@@ -109,6 +109,11 @@
     bad(span) ? css("--bad") : `hsl(${HUES[cr.stages[span[SPAN.STAGE]]] ?? 218} 58% ${lightness(span)}%)`;
   const onColor = (span) => ((bad(span) ? theme === "dark" : lightness(span) > 50) ? "#101214" : "#ffffff");
   const phase = (said) => PHASES[R.reasons[said[2]][0]];
+  // Nodes share their reasons, so the commands in them have a placeholder for the node's name.
+  const NODE = "<node>";
+  const reasonOf = (row, index) => (R.reasons[index] ?? ["", "", ""]).map((text) => text.replaceAll(NODE, row.name));
+  const ofGroup = (text, names) =>
+    text.replaceAll(NODE, names[0]) + (names.length > 1 && text.includes(NODE) ? "; likewise for the other nodes" : "");
   const listed = (names, most) =>
     names.slice(0, most).join(", ") + (names.length > most ? ` and ${names.length - most} more` : "");
   // Blocked drains are striped, for readers who cannot distinguish the colours.
@@ -294,8 +299,8 @@
       return li;
     };
     const lines = sorted.map((g) => {
-      const text = g.budgets && g.names.length > 1 ? `evictions are blocked by ${g.budgets}` : g.text;
-      const release = g.release && !ordinary(g) ? `. Unblocks when: ${g.release}` : "";
+      const text = g.budgets && g.names.length > 1 ? `evictions are blocked by ${g.budgets}` : ofGroup(g.text, g.names);
+      const release = g.release && !ordinary(g) ? `. Unblocks when: ${ofGroup(g.release, g.names)}` : "";
       return line(g.title, ` (${listed(g.names, 8)})${text ? `: ${text.replace(/\.$/, "")}` : ""}${release}`);
     });
     // A condition is listed only if it adds to the nodes' reasons. Stalled and Blocked sum those reasons up.
@@ -454,7 +459,7 @@
           until = row.says[i + 1]?.[0] ?? R.end;
         if (status === "complete" || (!code && status === "in_progress")) return;
         const key = code || word(status),
-          sum = sums.get(key) ?? { seconds: 0, nodes: new Set(), text: R.reasons[reason][1] };
+          sum = sums.get(key) ?? { seconds: 0, nodes: new Set(), text: reasonOf(row, reason)[1] };
         sum.seconds += until - since;
         sum.nodes.add(row.name);
         sums.set(key, sum);
@@ -494,7 +499,7 @@
     close.onclick = unstory;
     const lines = [
       ...row.says.map(([since, status, reason]) => {
-        const [code, text, release] = R.reasons[reason];
+        const [code, text, release] = reasonOf(row, reason);
         const remedy = release ? `; unblocks when ${release}` : "";
         return [since, word(status), [code, text].filter(Boolean).join(": ") + remedy];
       }),
@@ -526,7 +531,7 @@
     const index = shown.indexOf(chosen),
       row = shown[Math.max(0, Math.min(shown.length - 1, index < 0 ? 0 : index + rowsOn))];
     choosing(row);
-    const [code, text] = R.reasons[row.says.at(-1)?.[2]] ?? ["", ""];
+    const [code, text] = reasonOf(row, row.says.at(-1)?.[2]);
     at("said").textContent = [
       row.name,
       word(row.status),
@@ -988,7 +993,7 @@
             `${ended(span)}, ${took(span[SPAN.END] - span[SPAN.START])}`,
         );
     else if (said) {
-      const [code, text] = R.reasons[said[2]];
+      const [code, text] = reasonOf(row, said[2]);
       lines.push(`${word(said[1])}${code ? ` – ${code}: ${text}` : ""}`);
     }
     tip.textContent = lines.join("\n");

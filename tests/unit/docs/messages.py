@@ -151,7 +151,8 @@ def refusals() -> Iterator[Case]:
     )
     yield from _spec("ADM-6", {"priority": 0}, {"sequencing": "some"})
     yield from _spec("ADM-7", tuning(name="tuning"))
-    yield from _spec("ADM-8", {"packages": {"Tuning": SOUND}})
+    yield from _spec("ADM-8", {"packages": {"Tuning": SOUND, "mlx5": SOUND}})
+    yield from _spec("ADM-9", tuning(version="570.124.06"))
     yield from _spec(
         "ADM-9", tuning(version=""), tuning(version="v1"), tuning(version=1.2), tuning(version="1.0.0-" + "a" * 128)
     )
@@ -257,6 +258,9 @@ def warned() -> Iterator[Case]:
         {"autoTaintNewNodes": True},
         {"workloads": {"busyNodes": "Defer"}},
         {"interruptionBudget": {}},
+        {"interruptionBudget": {"percent": 0}},
+        {**tuning(), "interruptionBudget": None, "health": {}},
+        tuning(**reboot, configMap={"a.conf": ""}),
         {**tuning(**reboot), "interruptionBudget": None},
         {**tuning(interrupt={"type": "noop"}), "drainConfig": {"ignoreDaemonSets": False}},
         tuning(version="1.2.3+b"),
@@ -294,7 +298,11 @@ def maintenance_policies() -> Iterator[Case]:
         ("WIN-10", {"freezes": [{"from": "2027-03-01", "until": "later"}, {"name": "a", "from": noon, "until": noon}]}),
     ):
         yield Case(rules, partial(_linted, {**head, "spec": spec}))
-    for rules, spec in (("BUD-15", {"nodeSelector": {"matchLabels": {"a": "b"}}}), ("WIN-10", {"minRemaining": "1h"})):
+    for rules, spec in (
+        ("BUD-15", {"nodeSelector": {"matchLabels": {"a": "b"}}}),
+        ("WIN-10", {"minRemaining": "1h", "windows": []}),
+        ("WIN-10", {"windows": [{"days": [], "start": "09:00", "duration": "1h"}]}),
+    ):
         yield Case(
             rules, _answered(kind=head["kind"], at="maintenancepolicy", new={**head, "spec": spec}, warnings=True)
         )

@@ -6,7 +6,8 @@ import pytest
 
 from controller_runtime.testing.ledger import Entry, Event
 from nodewright.api.keys import job_name
-from nodewright.simulator.outcome import Ending, Outcome, cr_outcome, of_any_node
+from nodewright.node_texts import of_any_node
+from nodewright.simulator.outcome import Ending, Outcome, cr_outcome
 from nodewright.simulator.timeline import Saying, Timeline
 
 
