@@ -28,10 +28,11 @@ from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
 from nodewright.agent.shutdown import Shutdown
+from nodewright.agent.systemd import Systemd
 from nodewright.agent.tracing import Tracer
 
 SHUTDOWN_SECONDS: Final = 10.0
-"""How long to wait for the shutdown to begin after `reboot` succeeds (AGT-5)."""
+"""How long to wait for the shutdown to begin after `reboot` succeeds, and between checks of a pending one (AGT-5)."""
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _SERVICES_LINE: Final = "services: "
@@ -83,6 +84,7 @@ class InterruptRun:
         self._output = output
         self._tracer = tracer
         self._shutdown = shutdown
+        self._systemd = Systemd(host.root, self._environment, output)
 
     def run(self) -> bool:
         """Run the interrupt's unfinished commands. Return True if all its commands have now succeeded."""
@@ -147,9 +149,14 @@ class InterruptRun:
         except AgentError:
             durable.remove(pending)
             raise
-        succeeded = self._finish(name, command, code)
+        if code == 0 and (code := self._systemd.stays_up(service)) != 0:
+            succeeded = False
+        else:
+            succeeded = self._finish(name, command, code)
         if code not in _KILLED:  # systemd goes on with a restart whose systemctl was killed
             durable.remove(pending)
+        if not succeeded:
+            self._systemd.log_status(service)
         return succeeded
 
     def _was_restarted(self, pending: Path, service: str) -> bool:
@@ -198,24 +205,35 @@ class InterruptRun:
             durable.remove(pending)
             self._output.say(f"{name}: the host was restarted: its boot ID is now {boot_id}")
             return True
+        # Replace the marker atomically: the previous attempt may still shut the host down at any moment.
+        # Keep it in every case: if the host reboots after all, the next attempt completes it.
+        durable.write(pending, f"{boot_id}\n")
+        if self._systemd.is_shutting_down():
+            self._output.say(f"{name}: a shutdown is already pending; not requesting another")
+            return self._await_shutdown(name)
         if before == boot_id:
             self._output.warn(f"{name}: the previous attempt did not restart the host: its boot ID is unchanged")
-        # Replace the marker atomically: the previous attempt may still shut the host down at any moment.
-        durable.write(pending, f"{boot_id}\n")
+        if self._shutdown.requested:
+            self._output.warn(f"{name}: not started because the agent is shutting down")
+            return False
         code = self._execute(name, command)
-        # Keep the marker in every case: if the host reboots after all, the next attempt completes it.
-        if self._shutdown.requested and code in _ENDED_BY_SHUTDOWN:
-            self._output.say(f"{name}: the host is shutting down")
-            return True
-        if code != 0:
+        ended_by_shutdown = self._shutdown.requested and code in _ENDED_BY_SHUTDOWN
+        if code != 0 and not ended_by_shutdown and not self._systemd.is_shutting_down():
             self._output.warn(f"{name}: {' '.join(command)} failed with exit code {code}")
             return False
+        return self._await_shutdown(name)
+
+    def _await_shutdown(self, name: str) -> bool:
+        """Wait for the SIGTERM of the shutdown while one is pending. The Job's deadline limits the wait."""
         self._output.say(f"{name}: waiting {SHUTDOWN_SECONDS:.0f} s for the host to shut down")
-        if self._shutdown.wait(SHUTDOWN_SECONDS):
-            self._output.say(f"{name}: the host is shutting down")
-            return True
-        self._output.warn(f"{name}: the host did not begin to shut down")
-        return False
+        while not self._shutdown.wait(SHUTDOWN_SECONDS):
+            if self._systemd.is_shutting_down():
+                self._output.say(f"{name}: the shutdown is pending; `systemd-inhibit --list` shows what may delay it")
+            elif not self._shutdown.requested:
+                self._output.warn(f"{name}: the host did not begin to shut down")
+                return False
+        self._output.say(f"{name}: the host is shutting down")
+        return True
 
     def _execute(self, name: str, command: Sequence[str]) -> int:
         self._output.say(f"{name}: {' '.join(command)}")

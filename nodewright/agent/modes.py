@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from nodewright.agent import mounts, process
+from nodewright.agent import disks, mounts, process
 from nodewright.agent.arguments import Invocation
 from nodewright.agent.config import ENV_ARGUMENT, ROOT_FILES_DIR, STEPS_DIR, PackageConfig, Step
 from nodewright.agent.errors import AgentError
@@ -73,6 +73,7 @@ class Mode:
         steps = self._config.modes.get(self._mode, ())
         if not steps:
             self._output.say(f"{self._config.name} {self._config.version} has no steps for {self._mode}")
+            disks.flush(self._host.root, self._output.warn)  # the init container has copied the package
         else:
             self._allow_exec()
         with alone(self._state_dir, self._output):
@@ -181,6 +182,7 @@ class Mode:
                 self._output.warn(f"step {step.name}: failed: {span.error}")
                 return False
             self._output.say(f"step {step.name}: succeeded with exit code {code}")
+            disks.flush(self._host.root, self._output.warn)
         with alone(self._state_dir, self._output):
             self._flags.done(step, self._flagged)
         return True
@@ -245,6 +247,7 @@ class Mode:
                 f"{ROOT_FILES_DIR}: {mounts.read_only(error, self._host.root)}; "
                 "move the file to a path that is writable on the host"
             ) from error
+        disks.flush(self._host.root, self._output.warn)
         self._output.say(f"{ROOT_FILES_DIR}: {counted(changed, 'file')} changed on the host")
 
 

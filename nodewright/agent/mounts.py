@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from nodewright.agent.errors import AgentError
 
@@ -20,6 +20,24 @@ _KEPT_FLAGS: Final = 0x7
 
 Like `_NOEXEC`, they have the same values in statvfs(2) and mount(2).
 """
+
+
+class Mount(NamedTuple):
+    """A mounted file system. `point` is a path of this process."""
+
+    device: str
+    point: Path
+    type: str
+
+
+def table() -> list[Mount]:
+    """Return this process's mounts, or none if /proc is missing."""
+    try:
+        lines = Path("/proc/self/mountinfo").read_bytes().split(b"\n")
+    except OSError:
+        return []
+    rows = [[os.fsdecode(_unescaped(field)) for field in line.split(b" ")] for line in lines if line]
+    return [Mount(row[2], Path(row[4]), row[row.index("-") + 1]) for row in rows]
 
 
 def is_noexec(directory: Path) -> bool:
@@ -37,7 +55,7 @@ def allow_exec(directory: Path, root: Path) -> None:
     path = os.fsencode(directory)
     try:
         flags = os.statvfs(directory).f_flag & _KEPT_FLAGS
-        _libc("unshare", _CLONE_NEWNS)
+        libc("unshare", _CLONE_NEWNS)
         _mount(None, b"/", _MS_REC | _MS_SLAVE)  # first, so that nothing propagates to the host
         _mount(path, path, _MS_BIND | _MS_REC)
         _mount(None, path, _MS_REMOUNT | _MS_BIND | flags)
@@ -63,13 +81,9 @@ def mount_point(path: Path, root: Path) -> str:
 
     `root` is where the host's root is mounted.
     """
-    try:
-        lines = Path("/proc/self/mountinfo").read_bytes().splitlines()
-    except OSError:
-        lines = []
-    points = {os.fsdecode(_unescaped(line.split(b" ")[4])) for line in lines}
+    points = {mount.point for mount in table()}
     for each in (path, *path.parents):
-        if each.is_relative_to(root) and (str(each) in points or os.path.ismount(each)):
+        if each.is_relative_to(root) and (each in points or os.path.ismount(each)):
             return str(Path("/") / each.relative_to(root))
     return "/"
 
@@ -81,11 +95,12 @@ def _unescaped(field: bytes) -> bytes:
 def _mount(source: bytes | None, target: bytes, flags: int) -> None:
     import ctypes
 
-    _libc("mount", source, target, None, ctypes.c_ulong(flags), None)
+    libc("mount", source, target, None, ctypes.c_ulong(flags), None)
 
 
-def _libc(name: str, *arguments: object) -> None:
-    import ctypes  # optional in some builds of Python, and only needed on a noexec mount
+def libc(name: str, *arguments: object) -> None:
+    """Call a function of the C library. Raises `OSError` if it fails, and `ImportError` without `ctypes`."""
+    import ctypes  # optional in some builds of Python
 
     if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
         number = ctypes.get_errno()
