@@ -280,6 +280,7 @@ def pod_basics(
     """
     pod: dict[str, Any] = {
         "hostPID": True,
+        "hostIPC": True,  # sysctls such as kernel.shmmax belong to the IPC namespace
         "hostNetwork": True,
         "automountServiceAccountToken": False,  # packages and interrupts need no API access (CON-17a)
         "enableServiceLinks": False,

@@ -106,6 +106,7 @@ EXPECTED = {
             "spec": {
                 "nodeName": "gpu-node-1",
                 "hostPID": True,
+                "hostIPC": True,
                 "hostNetwork": True,
                 "restartPolicy": "Never",
                 "automountServiceAccountToken": False,
