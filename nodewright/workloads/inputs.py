@@ -16,7 +16,7 @@ from nodewright.api.nodewright import Package, Resources
 from nodewright.api.quantities import Quantity, QuantityError, parse_quantity
 from nodewright.api.tolerations import Toleration
 from nodewright.model.objects import Job
-from nodewright.model.snapshot import PlanSettings
+from nodewright.model.snapshot import UNKNOWN_AGENT_IMAGE, PlanSettings
 from nodewright.workloads.identity import Same, cached_per_object
 from nodewright.workloads.tolerations import pod_tolerations
 
@@ -68,12 +68,13 @@ def matches(
     A Job with unreadable hashes does not match.
 
     The `agent` hash is compared only if the Job is unfinished and has not `begun`. An operator upgrade therefore
-    neither kills a running stage nor reruns a failed stage.
+    neither kills a running stage nor reruns a failed stage. The plugin does not compare it either if it cannot read the
+    operator's settings.
     """
     written, wanted = parse(job.metadata.annotations.get(keys.INPUTS)), inputs_of(package, settings, tolerations)
     if written is None or written.package != wanted.package:
         return False
-    return written.agent == wanted.agent or begun or job.finished
+    return written.agent == wanted.agent or begun or job.finished or settings.agent_image == UNKNOWN_AGENT_IMAGE
 
 
 @cached_per_object

@@ -13,6 +13,7 @@ from nodewright.agent import config
 from nodewright.agent.arguments import CHECK, INTERRUPT, STAGES
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
+from nodewright.cli.authoring.containment import contained_commands
 
 PACKAGE_IN_IMAGE: Final = "skyhook-package"
 """The package's directory inside its image (CON-21)."""
@@ -168,6 +169,7 @@ def _program(path: Path, name: str, where: str) -> Iterator[Finding]:
         yield _error(file, "is not a program; start a script with a line such as #!/bin/sh")
     elif start.startswith(b"#!") and first.endswith(b"\r"):
         yield _error(file, "has Windows line endings, so its interpreter is not found; convert them to LF")
+    yield from (_warning(file, text) for text in contained_commands(path))
 
 
 def _image(root: Path) -> Iterator[Finding]:

@@ -286,23 +286,33 @@ def _refused_evictions(cr: str, nodes: Any, now: float) -> dict[WriteKey, Answer
 
 
 async def _settings(session: Session, namespace: str) -> PlanSettings:
-    """Return the operator's settings from its Deployment, or the defaults."""
+    """Return the operator's settings from its Deployment, or the defaults.
+
+    If a setting may differ from the result, the agent image is unknown, so that no Job counts as outdated by a guess.
+    """
     environment: dict[str, str] = {}
+    has_references = False
     try:
         found = await session.list(
             namespaces.DEPLOYMENT, msgspec.Raw, namespace=namespace, label_selector=namespaces.OPERATORS
         )
-    except (Forbidden, Absent):
+    except Forbidden:
+        session.printer.note(f"cannot list Deployments in {namespace}, so the operator's default settings are assumed")
+        found = []
+    except Absent:
         found = []
     for raw in found[:1]:
         body: dict[str, Any] = msgspec.json.decode(raw)
         for container in body["spec"]["template"]["spec"]["containers"]:
+            has_references |= bool(container.get("envFrom"))
             for variable in container.get("env") or ():
+                has_references |= "valueFrom" in variable and variable["name"] not in ("NAMESPACE", "POD_NAME")
                 if isinstance(variable.get("value"), str):
                     environment[variable["name"]] = variable["value"]
     environment["NAMESPACE"] = namespace
-    environment.setdefault("AGENT_IMAGE", UNKNOWN_AGENT_IMAGE)
+    if has_references or "AGENT_IMAGE" not in environment:
+        environment["AGENT_IMAGE"] = UNKNOWN_AGENT_IMAGE
     try:
         return Settings.from_environment(environment).for_planning()
     except SettingsError:
-        return PlanSettings(agent_image=environment["AGENT_IMAGE"], namespace=namespace)
+        return PlanSettings(agent_image=UNKNOWN_AGENT_IMAGE, namespace=namespace)

@@ -121,6 +121,29 @@ def test_what_is_wrong_with_a_program_is_told(package: Path, content: str, mode:
     assert finding.startswith(told)
 
 
+@pytest.mark.parametrize(
+    ("script", "advice"),
+    [
+        ("mount -a", "--mount -- mount"),
+        ('mountpoint -q /data || /bin/mount "$disk" /data', "--mount -- mount"),
+        ("if ! sudo umount -l /data; then exit 1; fi", "--mount -- umount"),
+        ("  mount \\\n  /data; mount /other", "--mount -- mount"),
+        ("nohup daemon &", "systemd-run"),
+        ("nsenter -t 1 -m -- \\\n  mount -a", None),
+        ("nsenter -t 1 -m sh -c 'mkdir /a; mount /a'", None),
+        ("mount | grep data; mount -l | wc; mount # list them", None),
+        ('echo "failed; mount it"; mount=1; systemctl start data.mount', None),
+        ("cat >/usr/local/bin/at-boot <<'END'\nmount -a\nEND", None),
+    ],
+)
+def test_a_command_whose_effect_ends_with_the_container_is_warned_about(package, script, advice):
+    """AGT-3."""
+    (package / "skyhook_dir/apply.sh").write_text(f"#!/usr/bin/env bash\n# don't; mount this\n{script}\n")
+    warnings = found(package)
+    assert len(warnings) == bool(advice)
+    assert all(each.startswith("warning: skyhook_dir/apply.sh: line 3: ") and advice in each for each in warnings)
+
+
 def test_a_step_that_would_be_skipped_is_an_error(package: Path) -> None:
     """AGT-4: its flag is that of the step before."""
     step = {"name": "again", "path": "apply.sh"}
