@@ -317,6 +317,12 @@ def e2e(session: nox.Session) -> None:
     _python(session, "pytest", "-p", "no:xdist", *(session.posargs or ["tests/kubelets"]))
 
 
+@nox.session
+def vm(session: nox.Session) -> None:
+    """Reboots, restarts and power cuts on a Debian guest under QEMU; needs root, and fails with what else it lacks."""
+    _pytest(session, ["tests/vm"], "-p", "no:xdist", "-v", "--durations=0", "--durations-min=10", CI="true")
+
+
 @nox.session(venv_backend="venv")
 def site(session: nox.Session) -> None:
     """The documentation as a site, strictly: a page that a link does not find fails it. build/site."""

@@ -26,15 +26,62 @@ _PIP: Final = (Path("/etc/pip.conf"), Path("/etc/ssl/certs"))
 """What pip needs in the build where a machine has package sources of its own."""
 
 
-class Images:
+class Registry:
     """Builds images and serves them under `address`."""
 
-    def __init__(self, folder: Path, keeper: Keeper) -> None:
-        self._folder = folder
-        self._cache = cache_folder().parent.parent / "kubelets"
-        self._cache.mkdir(parents=True, exist_ok=True)
-        self.address = f"127.0.0.1:{free_port()}"
+    def __init__(self, folder: Path, keeper: Keeper, *, cache: Path, address: str) -> None:
+        self._folder, self._cache, self.address = folder, cache, address
+        cache.mkdir(parents=True, exist_ok=True)
         self._serve(keeper)
+
+    def name(self, name: str) -> str:
+        """How an image is called here, without its tag, whether it is there or not."""
+        return f"{self.address}/{name}"
+
+    def _build(self, name: str, context: Path, *arguments: str) -> str:
+        image, local = self.name(name), f"localhost/{name}"
+        self._buildah("bud", "--quiet", "--layers", f"--tag={local}", *arguments, str(context))
+        self._buildah("push", "--quiet", "--tls-verify=false", local, f"docker://{image}")
+        return image
+
+    def _import(self, archive: Path, name: str) -> None:
+        container = self._buildah("from", "scratch").strip()
+        self._buildah("add", "--quiet", container, str(archive), "/")
+        self._buildah("commit", "--quiet", "--rm", container, name)
+
+    def _buildah(self, *arguments: str) -> str:
+        storage = (f"--root={self._cache / 'storage'}", f"--runroot={self._folder / 'buildah'}")
+        return _run("buildah", *storage, *arguments)
+
+    def _serve(self, keeper: Keeper) -> None:
+        settings = {
+            "version": 0.1,
+            "log": {"level": "warn"},
+            "storage": {"filesystem": {"rootdirectory": str(self._cache / "registry")}},
+            "http": {"addr": self.address},
+        }
+        file = self._folder / "registry.yml"
+        file.write_text(json.dumps(settings), encoding="ascii")
+        environment = {"PATH": os.environ["PATH"]}
+        log = self._folder / "registry.log"
+        keeper.start("registry", ["docker-registry", "serve", str(file)], log=log, environment=environment)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for _ in range(100):
+            try:
+                opener.open(f"http://{self.address}/v2/", timeout=5).close()
+            except OSError:
+                time.sleep(0.1)
+            else:
+                return
+        raise TimeoutError(f"The registry does not answer.\n{log.read_text(encoding='utf-8')}")
+
+
+class Images(Registry):
+    """The operator, the agent and the sample package, on a Debian base."""
+
+    def __init__(self, folder: Path, keeper: Keeper) -> None:
+        cache = cache_folder().parent.parent / "kubelets"
+        super().__init__(folder, keeper, cache=cache, address=f"127.0.0.1:{free_port()}")
         self._make_base()
 
     def operator(self) -> str:
@@ -76,16 +123,6 @@ class Images:
         self._build(f"{name}:{version}", context, f"--from={_BASE}")
         return self.name(name)
 
-    def name(self, name: str) -> str:
-        """How an image is called here, without its tag, whether it is there or not."""
-        return f"{self.address}/{name}"
-
-    def _build(self, name: str, context: Path, *arguments: str) -> str:
-        image, local = self.name(name), f"localhost/{name}"
-        self._buildah("bud", "--quiet", "--layers", f"--tag={local}", *arguments, str(context))
-        self._buildah("push", "--quiet", "--tls-verify=false", local, f"docker://{image}")
-        return image
-
     def _make_base(self) -> None:
         if _BASE in self._buildah("images", "--format={{.Name}}"):
             return
@@ -99,36 +136,8 @@ class Images:
             str(archive),
             *([mirror] if mirror else []),
         )
-        container = self._buildah("from", "scratch").strip()
-        self._buildah("add", "--quiet", container, str(archive), "/")
-        self._buildah("commit", "--quiet", "--rm", container, _BASE)
+        self._import(archive, _BASE)
         archive.unlink()
-
-    def _buildah(self, *arguments: str) -> str:
-        storage = (f"--root={self._cache / 'storage'}", f"--runroot={self._folder / 'buildah'}")
-        return _run("buildah", *storage, *arguments)
-
-    def _serve(self, keeper: Keeper) -> None:
-        settings = {
-            "version": 0.1,
-            "log": {"level": "warn"},
-            "storage": {"filesystem": {"rootdirectory": str(self._cache / "registry")}},
-            "http": {"addr": self.address},
-        }
-        file = self._folder / "registry.yml"
-        file.write_text(json.dumps(settings), encoding="ascii")
-        environment = {"PATH": os.environ["PATH"]}
-        log = self._folder / "registry.log"
-        keeper.start("registry", ["docker-registry", "serve", str(file)], log=log, environment=environment)
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        for _ in range(100):
-            try:
-                opener.open(f"http://{self.address}/v2/", timeout=5).close()
-            except OSError:
-                time.sleep(0.1)
-            else:
-                return
-        raise TimeoutError(f"The registry does not answer.\n{log.read_text(encoding='utf-8')}")
 
 
 def _run(*command: str) -> str:

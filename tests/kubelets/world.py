@@ -29,9 +29,9 @@ class World:
         self.cluster, self.hosts, self.images, self.agent = cluster, hosts, images, images.agent()
         self._processes, self._kubeconfig = processes, install(cluster)
 
-    def start_operator(self) -> None:
+    def start_operator(self, **settings: str) -> None:
         """As a process beside the cluster, under a token of its service account."""
-        self._processes.start_operator(self._kubeconfig, environment={"AGENT_IMAGE": self.agent})
+        self._processes.start_operator(self._kubeconfig, environment={"AGENT_IMAGE": self.agent, **settings})
 
     def stop_operator(self) -> None:
         """Ends that process."""
