@@ -75,8 +75,13 @@ class Calendar:
         return self.window(now).start <= now and self.freeze(now) is None
 
     def admits(self, now: float) -> bool:
-        """Whether a node may start now: no freeze is active, and at least `minRemaining` of a window is left."""
-        return self.freeze(now) is None and self.next_window(now) == now
+        """Whether a node may start now: at least `minRemaining` is left before the window ends or a freeze begins."""
+        return self.freeze_ahead(now) is None and self.next_window(now) == now
+
+    def freeze_ahead(self, now: float) -> FreezeSpan | None:
+        """Return the active freeze, or else one that begins in less than `minRemaining`."""
+        near = (each for each in self.freezes if now < each.start < now + self.min_remaining)
+        return self.freeze(now) or max(near, key=attrgetter("end"), default=None)
 
     def freeze(self, now: float) -> FreezeSpan | None:
         """Return the active freeze. If several are active, return the one that ends last."""
@@ -110,6 +115,7 @@ class Calendar:
         window = self.window(now)
         last_call = window.end - self.min_remaining + 1 if self.min_remaining else window.end
         edges = (*window, last_call, *(edge for each in self.freezes for edge in (each.start, each.end)))
+        edges += tuple(each.start - self.min_remaining + 1 for each in self.freezes if self.min_remaining)
         return min((edge for edge in edges if now < edge < _END_OF_TIME), default=None)
 
     def _windows_from(self, now: float) -> Iterator[Span]:
@@ -139,7 +145,7 @@ def next_opening(calendars: Collection[Calendar], now: float) -> float | None:
     """Return the earliest time, at or after `now`, when all calendars let a node start, or None if they never do."""
     moment = next_common_window(calendars, now)
     while moment is not None:
-        ends = [freeze.end for each in calendars if (freeze := each.freeze(moment)) is not None]
+        ends = [freeze.end for each in calendars if (freeze := each.freeze_ahead(moment)) is not None]
         if not ends:
             return moment
         moment = None if max(ends) == math.inf else next_common_window(calendars, max(ends))

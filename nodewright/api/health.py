@@ -51,12 +51,16 @@ class Check(Model):
     allocatable: str | None = Field(
         default=None,
         description="Name of a resource. Passes if the node's allocatable amount is at least what it was before the "
-        "change. On a new node, the amount must be above 0.",
+        "change, and above 0. Without nodeSelector, an existing node that never reported the resource is skipped.",
     )
     pod: PodCheck | None = Field(
         default=None, description="Passes if the node has at least one matching pod, and all matching pods are Ready."
     )
     hook: str | None = Field(default=None, description="Name of a Health hook. Passes if the hook allows the node.")
+    node_selector: LabelSelector | None = Field(
+        default=None,
+        description="Runs the check on exactly the nodes that match before or after their change. All nodes if unset.",
+    )
 
 
 class Health(Model):

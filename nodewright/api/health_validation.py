@@ -76,6 +76,8 @@ def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[F
         if _NAMESPACE.fullmatch(pod.namespace) is None:
             yield Fault(child(path, "pod", "namespace"), pod.namespace or None, "must be a valid namespace name")
         yield from selector_faults(pod.selector, child(path, "pod", "selector"))
+    if check.node_selector is not None:
+        yield from selector_faults(check.node_selector, child(path, "nodeSelector"))
     if check.hook is not None and check.hook not in hooks:
         message = "is not a Health hook; add it to spec.hooks with when: Health"
         yield Fault(child(path, "hook"), check.hook, message, reads=("spec.hooks",))

@@ -78,6 +78,7 @@ HEALTH_PREFIX: Final = f"{PREFIX}health_"
 HOLD_START_PREFIX: Final = f"{PREFIX}holdStart_"
 PICK_PREFIX: Final = f"{PREFIX}pick_"
 PULL_PREFIX: Final = f"{PREFIX}pull_"
+WAIT_PREFIX: Final = f"{PREFIX}wait_"
 AUTO_TAINT_PREFIX: Final = f"{PREFIX}autoTaint_"
 
 PER_CR_PREFIXES: Final = (
@@ -91,6 +92,7 @@ PER_CR_PREFIXES: Final = (
     HOLD_START_PREFIX,
     PICK_PREFIX,
     PULL_PREFIX,
+    WAIT_PREFIX,
     HEALTH_PREFIX,
 )
 """The prefixes of the Node labels and annotations that exist once for each NodeWright.
@@ -145,6 +147,11 @@ def drain_evicted_key(cr: str) -> str:
 def health_key(cr: str) -> str:
     """Annotation with the node's health state, as JSON (HLT-2)."""
     return HEALTH_PREFIX + cr
+
+
+def wait_key(cr: str) -> str:
+    """Annotation on a waiting node, with what later rollouts and later NodeWrights need to know of the wait (GUA-6)."""
+    return WAIT_PREFIX + cr
 
 
 def hold_start_key(cr: str) -> str:

@@ -123,7 +123,7 @@ class MaintenancePolicySpec(Model):
         default=(), description="When disruptive work may start. If unset, it may start at any time."
     )
     min_remaining: Duration | None = Field(
-        default=None, description="Work starts on a node only if the window stays open for at least this long."
+        default=None, description="Work starts on a node only if no window ends and no freeze begins within this time."
     )
     freezes: tuple[Freeze, ...] = Field(default=(), description="Periods in which no work starts, disruptive or not.")
 

@@ -39,7 +39,7 @@ def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[st
         warnings.append(
             Fault("spec.nodeSelector", None, "selects no node, so the policy has no effect; check the labels")
         )
-    if not spec.windows and duration_seconds(spec.min_remaining or "0"):
+    if not (spec.windows or spec.freezes) and duration_seconds(spec.min_remaining or "0"):
         warnings.append(
             Fault(
                 "spec.minRemaining",

@@ -19,7 +19,6 @@ from nodewright.engine.deletion import plan as deletion
 from nodewright.engine.deletion.leftovers import homeless_jobs, leavers, leaving_picks, stale_metadata
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.health.review import review_rollout
-from nodewright.engine.pulls.plan import plan_pulls
 from nodewright.engine.rollout.predecessors import Turn, complete_by_state, is_deleting
 from nodewright.engine.status.unreadable import plan_unreadable
 from nodewright.engine.status.untouched import plan_untouched
@@ -28,6 +27,7 @@ from nodewright.engine.steps.batches import read_batches
 from nodewright.engine.steps.configmaps import plan_configmaps
 from nodewright.engine.steps.evaluate import look_at_nodes, update_facts
 from nodewright.engine.steps.publish import pass_result, status_draft
+from nodewright.engine.steps.pulls import plan_pulls
 from nodewright.engine.steps.writes import plan_writes
 from nodewright.engine.writes.config_updates import is_shown_complete
 from nodewright.engine.writes.context import Context
@@ -73,7 +73,7 @@ class Engine:
         old_configs = configmaps.changes.keys() - {change.package for change in configmaps.landed}
         context = Context.of(cache.scope, snapshot, now, taints=taints, old_configs=old_configs)
         nodes = look_at_nodes(context, cache, untainted)
-        leaving = leavers(cache, snapshot)
+        leaving = leavers(cache, snapshot, now)
         batches = read_batches(
             context, cache, nodes, self._cache.ledger, leaving=leaving_picks(cache), left=leaving.slots
         )

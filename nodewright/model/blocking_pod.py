@@ -15,18 +15,22 @@ TIMED_OUT: Final = "DrainTimeout"
 MULTIPLE: Final = "MultipleCauses"
 
 
-class BlockingPod(msgspec.Struct, frozen=True):
+class BlockingPod(msgspec.Struct, frozen=True, omit_defaults=True):
     """A pod that blocks a drain, as listed in `drainBlocked_<cr>` (INT-8)."""
 
     namespace: str
     name: str
     reason: str
     message: str
+    budget: str = ""
+    """The PodDisruptionBudget that holds the pod, as `namespace/name`."""
+    permanent: bool = False
+    """The budget would forbid the reboot even if all its pods were healthy (GUA-7)."""
 
     @staticmethod
-    def of(pod: WorkloadPod, reason: str, message: str) -> "BlockingPod":
+    def of(pod: WorkloadPod, reason: str, message: str, budget: str = "", *, permanent: bool = False) -> "BlockingPod":
         """Build the `BlockingPod` that describes this pod."""
-        return BlockingPod(pod.metadata.namespace, pod.metadata.name, reason, message)
+        return BlockingPod(pod.metadata.namespace, pod.metadata.name, reason, message, budget, permanent)
 
     @staticmethod
     def parse_all(text: str) -> tuple["BlockingPod", ...]:

@@ -31,6 +31,13 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
         return f"check {self.check}: {self.message}"
 
 
+class Boot(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+    """Reports that prove nothing about a node after a reboot, as opaque marks that name a report (GUA-4)."""
+
+    id: str
+    reports: tuple[str, ...] = ()
+
+
 class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
     """The content of the `health_<cr>` annotation. Times are RFC 3339, or empty if that timer is not running."""
 
@@ -43,7 +50,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     passing_since: str = ""
     failing_since: str = ""
     rebooted: str = ""
-    """When the last reboot was requested. Checks ignore older reports (HLT-3)."""
+    """When the last reboot was requested."""
     unverified: bool = False
     """Set in phase `changing` if the node's previous change has not passed its health checks yet.
 
@@ -51,6 +58,18 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """
     failure: Failure | None = None
     """The check that is not passing now, or the check that caused the node to fail."""
+    packages: tuple[str, ...] = ()
+    """The packages that have begun a stage since the node last passed."""
+    expected: tuple[str, ...] = ()
+    """The checks that applied before the change. They still apply if it removes a label or a resource (GUA-4)."""
+    content: str = ""
+    """A digest of the images and environment with which the change began (GUA-5)."""
+    boot: Boot | None = None
+    """The last boot ID that the operator saw. After a reboot, it has the conditions that the node showed then."""
+    pods: Boot | None = None
+    """The boot ID before the last reboot, with the checked pods that ran in that boot."""
+    cordoned: bool = False
+    """The node passed under another's cordon, so workloads have not tried the change (GUA-4)."""
 
     @property
     def is_checked(self) -> bool:
@@ -78,8 +97,17 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
         The `baseline` (the node's allocatable resources before the change) is carried over, unless `phase` is `passed`.
         """
         if phase is Phase.PASSED:
-            return NodeHealth(self.revision, phase, since=since)
-        return NodeHealth(self.revision, phase, self.baseline, since, rebooted=self.rebooted, failure=failure)
+            return NodeHealth(self.revision, phase, since=since, content=self.content)
+        return msgspec.structs.replace(
+            self,
+            phase=phase,
+            since=since,
+            passing_since="",
+            failing_since="",
+            unverified=False,
+            failure=failure,
+            cordoned=False,
+        )
 
 
 _decoder = msgspec.json.Decoder(NodeHealth)

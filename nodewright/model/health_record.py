@@ -13,7 +13,7 @@ from nodewright.model.snapshot import CR, Objects
 FILE: Final = "record.json"
 
 
-class FailedNode(msgspec.Struct, frozen=True, gc=False):
+class FailedNode(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A node that has failed and not recovered.
 
     Failures are numbered from 1 within each revision, and `number` is the number of this node's failure.
@@ -21,6 +21,17 @@ class FailedNode(msgspec.Struct, frozen=True, gc=False):
 
     name: str
     number: int
+    packages: tuple[str, ...] = ()
+    """The packages that may have caused the failure. Empty if any may have."""
+    edited: bool = False
+    """The packages have been edited since the failure."""
+
+
+class UnprovenNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A node between its first stage and its result. If it is deleted while it is `sick`, it has failed (GUA-1)."""
+
+    name: str
+    sick: bool = False
 
 
 class Batches(msgspec.Struct, frozen=True, gc=False):
@@ -51,6 +62,24 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     halted: bool = False
     approval: int = 0
     """The batch whose approval is pending, or 0."""
+    packages: dict[str, str] = {}
+    """A digest of each package's part of the revision. It shows which packages the next revision edits (GUA-3)."""
+    unproven: dict[str, UnprovenNode] = {}
+    """By Node UID."""
+    lost: tuple[str, ...] = ()
+    """The unproven nodes that were deleted without a failure, since a node last passed (GUA-1)."""
+    proving: dict[str, str] = {}
+    """The names, by UID, of the nodes that halted an earlier revision and now try this one first (GUA-3)."""
+    content: str = ""
+    """A digest of the images and environment for which `batches` and `approved` count (GUA-5)."""
+    superseded: int = 0
+    """The rollout during which `content` changed. Its batches start again."""
+    approved: dict[str, int] = {}
+    """The number of approved batches, by compartment."""
+    request: str = ""
+    """The value of the annotation that grants the pending approval."""
+    spent: tuple[str, ...] = ()
+    """The latest values of that annotation that were used or withdrawn, in any revision."""
 
 
 def stored_record(cr: CR, objects: Objects) -> HealthRecord | None:

@@ -175,6 +175,8 @@ class PodEviction:
     pod: WorkloadPod
     delete: bool = False
     grace_seconds: int | None = None
+    is_first: bool = False
+    """This drain has not tried the pod yet, so the back-off of an earlier drain does not apply (GUA-7)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,7 +239,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     @property
     def urgency(self) -> Urgency:
         """How early this node's writes are sent, compared with those of the other nodes in the reconcile."""
-        definite = self.pick is not None and (self.pick.over or bool(self.pick.outcome))
+        definite = self.pick is not None and not self.pick.is_open
         if self.patch is not None and (definite or self.patch.unschedulable is False):
             return Urgency.GIVES_BACK
         begins = self.creates or self.evictions or (self.patch is not None and self.patch.unschedulable)

@@ -40,6 +40,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     upgrade_pending: bool = False  # `upgrade` follows this entry's `apply` (SAF-6)
     rerun_id: str = ""  # gives the Jobs of a rerun their own resource ID (SAF-8)
     force_steps: bool = False  # the agent also runs steps whose flags are on the host (SAF-8)
+    before_config: msgspec.Raw | None = None  # the completed progress, until a changed configuration starts (GUA-3)
     other: tuple[tuple[str, bytes], ...] = ()
 
     @property
@@ -79,7 +80,7 @@ _EMPTY: NodeState = {}
 _KNOWN = frozenset({
     "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
     "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
-    "forceSteps",
+    "forceSteps", "beforeConfig",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -162,6 +163,7 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
             config_keys=_texts(known, "configKeys"),
             uninstall_interrupt=fields["uninstallInterrupt"] if "uninstallInterrupt" in known else None,
             before_uninstall=fields["beforeUninstall"] if "beforeUninstall" in known else None,
+            before_config=fields["beforeConfig"] if "beforeConfig" in known else None,
             config=shared(_text(known, "config")),
             boot_id=_text(known, "bootId"),
             upgrade_pending=known.get("upgradePending") is True,
@@ -229,6 +231,8 @@ def to_fields(entry: Entry) -> dict[str, object]:
         fields["uninstallInterrupt"] = entry.uninstall_interrupt
     if entry.before_uninstall is not None:
         fields["beforeUninstall"] = entry.before_uninstall
+    if entry.before_config is not None:
+        fields["beforeConfig"] = entry.before_config
     if entry.config:
         fields["config"] = entry.config
     if entry.boot_id:
@@ -245,7 +249,7 @@ def to_fields(entry: Entry) -> dict[str, object]:
 
 
 def keep_progress(entry: Entry) -> msgspec.Raw:
-    """Encode the entry's current progress before an uninstall replaces it.
+    """Encode the entry's current progress before an uninstall or a configuration change replaces it.
 
     If the uninstall is cancelled before it starts, `with_kept_progress` restores the saved progress (CHG-9).
     """
@@ -255,13 +259,22 @@ def keep_progress(entry: Entry) -> msgspec.Raw:
 
 def with_kept_progress(entry: Entry) -> Entry | None:
     """Return the entry as it was before the uninstall was requested, or None if no progress was saved."""
-    if entry.before_uninstall is None:
+    return _restored(entry, entry.before_uninstall, "beforeUninstall")
+
+
+def without_config_change(entry: Entry) -> Entry | None:
+    """Return the complete entry as it was before a configuration change that has not started, or None."""
+    return _restored(entry, entry.before_config, "beforeConfig")
+
+
+def _restored(entry: Entry, progress: msgspec.Raw | None, field: str) -> Entry | None:
+    if progress is None:
         return None
     try:
-        kept = _raw_object.decode(entry.before_uninstall)
+        kept = _raw_object.decode(progress)
     except _UNREADABLE:
         return None
-    fields = {name: value for name, value in to_fields(entry).items() if name not in (*_PROGRESS, "beforeUninstall")}
+    fields = {name: value for name, value in to_fields(entry).items() if name not in (*_PROGRESS, field)}
     fields |= {name: value for name, value in kept.items() if name in _PROGRESS}
     found = _parse_entry(entry.key, msgspec.Raw(msgspec.json.encode(fields)))
     return None if isinstance(found, Malformed) or found.stage.is_uninstall else found

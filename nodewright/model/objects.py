@@ -116,6 +116,7 @@ class NodeStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     node_info: NodeInfo = NodeInfo()
     volumes_in_use: tuple[str, ...] = ()
     allocatable: dict[str, str] = {}
+    capacity: dict[str, str] = {}
 
 
 @lru_cache(maxsize=256)
@@ -134,6 +135,7 @@ class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
     def __post_init__(self) -> None:
         self.metadata.share_texts()
         msgspec.structs.force_setattr(self.status, "allocatable", _first_allocatable(*self.status.allocatable.items()))
+        msgspec.structs.force_setattr(self.status, "capacity", _first_allocatable(*self.status.capacity.items()))
         for condition in self.status.conditions:
             _share(condition, "type", "status", "reason", "message", "last_transition_time")
             if condition.last_heartbeat_time and not self._needs_heartbeat(condition.type):
@@ -147,7 +149,7 @@ class Node(msgspec.Struct, frozen=True, rename="camel", gc=False):
         if type_ in KUBELET_CONDITIONS or type_.startswith(keys.PREFIX):
             return False
         annotations = self.metadata.annotations.items()
-        return any(key.startswith(keys.HEALTH_PREFIX) and '"rebooted"' in text for key, text in annotations)
+        return any(key.startswith(keys.HEALTH_PREFIX) and '"passed"' not in text for key, text in annotations)
 
     @property
     def name(self) -> str:

@@ -9,6 +9,9 @@ from typing import Final, TypeGuard
 
 import msgspec
 
+from nodewright.api import keys
+from nodewright.model.objects import Node
+
 DEFAULT_COMPARTMENT = "__default__"
 
 
@@ -25,7 +28,19 @@ class Claim(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The number of nodes that were admitted together, including this node (BUD-7)."""
 
 
-class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+class RebootRequest(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
+    """Records that the host may have been asked to reboot. Deleting the Job does not cancel a shutdown (SAF-5)."""
+
+    boot_id: str
+    deadline: str = ""
+    """When the stage times out. Empty if it never does."""
+    orphaned: str = ""
+    """When the operator first saw that no Job follows the reboot."""
+    overdue: bool = False
+    """The node was still down when its Job failed."""
+
+
+class Pick(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
     """A node's assignment to a batch. `time` is when the node was selected, in RFC 3339 and UTC."""
 
     rollout: int
@@ -46,6 +61,24 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """
 
     claim: Claim | None = None
+    changed: bool = False
+    """A stage has begun, so the node is unproven (GUA-1)."""
+    disrupted: bool = False
+    """A stage that needs the cordon has begun, and the node has been cordoned ever since (GUA-2)."""
+    blocked_since: str = ""
+    """Since when a taint, a lost label or another obstacle has kept the unproven node from finishing (GUA-1)."""
+    selector: str = ""
+    """A digest of the `nodeSelectors` that last selected the node. It tells a lost label from an edit (GUA-1)."""
+    reboot: RebootRequest | None = None
+    unconfirmed: str = ""
+    """The boot ID that the node kept although it was asked to reboot (GUA-4)."""
+    retry: bool = False
+    """The node repeats a revision that it has already run, so it does not count as another batch (GUA-5)."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the pick has no outcome yet."""
+        return not (self.completed or self.outcome)
 
     @property
     def over(self) -> bool:
@@ -70,6 +103,16 @@ def parse(text: str | None) -> Pick | None:
     return pick if possible and min(pick.rollout, pick.batch) >= 1 else None
 
 
+def pick_of(cr: str, node: Node) -> Pick | None:
+    """Return the node's pick. A stopped node that a user has put back in service has lost its `Claim` (GUA-2)."""
+    annotations = node.metadata.annotations
+    pick = parse(annotations.get(keys.pick_key(cr)))
+    if pick is None or pick.claim is None or pick.is_open or node.spec.unschedulable:
+        return pick
+    was_cordoned = pick.disrupted or keys.cordon_key(cr) in annotations
+    return msgspec.structs.replace(pick, claim=None) if was_cordoned else pick
+
+
 def is_possible(number: object) -> TypeGuard[int]:
     """Whether the value is an integer in the valid range for rollout, batch and order numbers (LIF-1, ROL-13)."""
     return isinstance(number, int) and not isinstance(number, bool) and 0 <= number < _LIMIT
@@ -84,8 +127,9 @@ def after(number: int) -> int:
 
 
 def completed(pick: Pick) -> Pick:
-    """Return a copy of the batch assignment with `completed` set, and `outcome` and `claim` cleared (ROL-13)."""
-    return msgspec.structs.replace(pick, completed=True, outcome="", claim=None)
+    """Return the batch assignment with `completed` set, without what only a node in progress needs (ROL-13)."""
+    kept = Pick(pick.rollout, pick.batch, pick.compartment, pick.order, pick.time, completed=True)
+    return msgspec.structs.replace(kept, new=pick.new, unconfirmed=pick.unconfirmed, retry=pick.retry)
 
 
 def dump(pick: Pick) -> str:

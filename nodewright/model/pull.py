@@ -16,6 +16,8 @@ class PullResult(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     failures: int = 0
     """How many attempts in a row have failed."""
     message: str = ""
+    since: str = ""
+    """When the first of these attempts failed."""
 
 
 _decoder = msgspec.json.Decoder(PullResult)

@@ -8,6 +8,8 @@ from typing import Final
 
 import msgspec
 
+from nodewright.model.objects import Taint
+
 NEXT_PASS: Final = "the operator finishes this step by itself (no action is needed)"
 """The "Unblocks when" text for a wait that ends by itself once the operator's writes are stored."""
 
@@ -42,6 +44,9 @@ class Code(StrEnum):
     HOOK_UNAVAILABLE = "HookUnavailable"  # HOK-7
     IGNORED = "Ignored"  # ROL-2
     TAINT = "TaintNotTolerable"  # ROL-3
+    NOT_SELECTED = "NodeNotSelected"  # GUA-1: an unproven node has lost a selected label
+    NODE_LEAVING = "NodeBeingRemoved"  # GUA-1
+    FAILED_FIRST = "FailedNodesFirst"  # GUA-3
     MALFORMED = "NodeStateMalformed"  # LIF-4
     STAGE_FAILED = "StageFailed"  # JOB-6
     RETRY_BACKOFF = "RetryBackoff"  # JOB-6: a failure that the package did not cause
@@ -80,6 +85,13 @@ class Code(StrEnum):
     ADOPTION = "Adoption"  # MIG-4
 
 
+INDEFINITE: Final = frozenset({
+    Code.OUTSIDE_WINDOW, Code.FROZEN, Code.TOO_MANY_FAILURES, Code.FAILED_FIRST, Code.APPROVAL_REQUIRED,
+    Code.HOOK_DENIED, Code.HOOK_UNAVAILABLE, Code.NODES_BUSY, Code.BUDGET_USED_UP, Code.ROLLOUT_STOPPED,
+})  # fmt: skip
+"""The denials of an admission that may last for days. No slot or cordon is kept for them (GUA-2, GUA-6)."""
+
+
 class Reason(msgspec.Struct, frozen=True, gc=False):
     """Why a node, a package or a NodeWright is waiting.
 
@@ -97,3 +109,17 @@ class Reason(msgspec.Struct, frozen=True, gc=False):
     """A command that ends the wait or shows more about it. If empty, `explain` chooses a command based on `code`."""
     until: float | None = None
     """When the wait is scheduled to end, in seconds since the epoch."""
+    nodewright: str = ""
+    """The NodeWright whose running work the node waits for."""
+    compartment: str = ""
+    """The compartment whose batch is full."""
+    job: str = ""
+    """The failed Job. Deleting it retries the stage."""
+    rerun: bool = False
+    """A rerun of the package retries the failed stage."""
+    taints: tuple[Taint, ...] = ()
+    """The taints that are not tolerated."""
+    budgets: tuple[str, ...] = ()
+    """The PodDisruptionBudgets that block the drain, as `namespace/name`."""
+    field: str = ""
+    """The field of the spec that must change to end the wait."""

@@ -45,6 +45,7 @@ class BudgetStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     disruptions_allowed: int = 0
     current_healthy: int = 0
     desired_healthy: int = 0
+    expected_pods: int = 0
 
 
 class DisruptionBudget(msgspec.Struct, frozen=True, gc=False):

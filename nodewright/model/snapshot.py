@@ -74,6 +74,8 @@ class Answer:
     reason: str = ""
     passing: bool = False
     """The error is transient: no response, or a server error. The write may have been stored anyway."""
+    budget: str = ""
+    """The PodDisruptionBudget that denied an eviction, as `namespace/name`."""
 
     @property
     def lasts(self) -> bool:
@@ -194,6 +196,8 @@ class Snapshot:
     checked_pods: CheckedPods = no_checked_pods
     hooks: HookReplies | None = None
     """The responses of the NodeWright's hooks. If None, no hook is called and every call counts as allowed (HOK-8)."""
+    deleted_nodes: Mapping[str, Node] = field(default_factory=dict)
+    """The last state, by UID, of the nodes that this process saw being deleted in the middle of a change (GUA-1)."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Return the running pods that match `podNonInterruptLabels`, by node, or None if not listed yet (INT-4)."""

@@ -14,6 +14,7 @@ from nodewright.model.health import NodeHealth, Phase, health_of
 from nodewright.model.health_record import HealthRecord
 from nodewright.model.node_plan import NodePatch
 from nodewright.model.objects import Node, NodeWrightObject
+from nodewright.model.pick import pick_of
 from nodewright.words import counted, shortened
 
 
@@ -24,8 +25,7 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
     if record is None or not record.approval:
         raise CommandFailed(f'NodeWright "{name}" is not waiting for approval; see: kubectl nodewright explain {name}')
     what = f"batch {record.approval} of revision {record.revision}"
-    value = f"{record.revision}/{record.approval}"
-    change = changes.of_annotation(cr, keys.APPROVED, value, "approved", f"the rollout continues after {what}")
+    change = changes.of_annotation(cr, keys.APPROVED, record.request, "approved", f"the rollout continues after {what}")
     code = await changes.carry_out(session, [change], question=f"Approve {what}?", yes=yes)
     if record.halted:
         session.printer.note(f"the rollout is also halted by failed nodes; see: kubectl nodewright explain {name}")
@@ -38,18 +38,19 @@ async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool
     The checks compare each node with the same baseline as before: the values measured before the node was changed.
     """
 
-    def verified(state: NodeHealth) -> NodeHealth | None:
+    def verified(state: NodeHealth, _node: Node) -> NodeHealth | None:
         return state.entering(Phase.VERIFYING) if state.phase is Phase.FAILED else None
 
-    planned = await _changes(session, name, wanted, verified, "is verified again", "has not failed a health check")
+    planned = await _changes(session, name, wanted, verified, "will be checked again", "has not failed a health check")
     return await changes.carry_out(session, planned, question=None, yes=yes)
 
 
 async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
-    """Set the health phase to `passed` on nodes that are verifying, soaking or failed."""
+    """Set the health phase to `passed` on nodes that are verifying, soaking, failed, or blocked during a change."""
 
-    def passed(state: NodeHealth) -> NodeHealth | None:
-        return state.entering(Phase.PASSED) if state.is_checked or state.phase is Phase.FAILED else None
+    def passed(state: NodeHealth, node: Node) -> NodeHealth | None:
+        is_blocked = (pick := pick_of(name, node)) is not None and bool(pick.blocked_since)
+        return state.entering(Phase.PASSED) if state.is_checked or state.phase is Phase.FAILED or is_blocked else None
 
     planned = await _changes(session, name, wanted, passed, "accepted", "is not verifying, soaking or failed")
     question = f"Accept {counted(len(planned), 'node')} as healthy, and return them to service?"
@@ -59,7 +60,7 @@ async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: boo
 async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Change | None, str]:
     """Return the change that resumes a halted rollout, and a note to print if the rollout will stay halted.
 
-    After the change, failed nodes that were deleted or are no longer selected do not count against `maxFailed`. The
+    After the change, failed nodes that were deleted do not count against `maxFailed`. The
     change is None if the rollout is not halted.
     """
     name, spec = cr.metadata.name, known(cr).spec
@@ -77,8 +78,8 @@ async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Ch
             f"kubectl nodewright health retry|accept {name} NODE"
         )
     values = {keys.RESUMED: f"{record.revision}/{record.failures}", keys.RESUMED_AT: datetime.now(UTC).isoformat()}
-    gone = len(record.failed) - len(failed)
-    done = f"{'still halted' if note else 'resumed'}; {counted(gone, 'deleted or unselected node')} no longer counted"
+    gone = len(record.failed) - len(failed) + len(record.lost)
+    done = f"{'still halted' if note else 'resumed'}; {counted(gone, 'deleted node')} no longer counted"
     return changes.of_annotations(cr, values, done), note
 
 
@@ -106,14 +107,14 @@ async def _changes(
     session: Session,
     name: str,
     wanted: Sequence[str],
-    step: Callable[[NodeHealth], NodeHealth | None],
+    step: Callable[[NodeHealth, Node], NodeHealth | None],
     done: str,
     otherwise: str,
 ) -> list[changes.Change]:
     await _with_health(session, name)
 
     def edit(node: Node) -> NodePatch | None:
-        after = None if (state := health_of(name, node)) is None else step(state)
+        after = None if (state := health_of(name, node)) is None else step(state, node)
         return None if after is None else NodePatch(annotations={keys.health_key(name): health.dump(after)})
 
     nodes = chosen(await session.nodes(), wanted)

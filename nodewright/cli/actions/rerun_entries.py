@@ -8,7 +8,7 @@ import msgspec
 from nodewright.api.nodewright import Package
 from nodewright.api.versions import VersionChange, compare_versions
 from nodewright.cli.cluster.found import Known
-from nodewright.engine.node.install_lane import next_stage
+from nodewright.engine.node.owed import next_stage
 from nodewright.model.node_state import Entry, Stage, State
 
 
@@ -71,6 +71,7 @@ def sent_back(entry: Entry, stage: Stage, package: Package, *, generation: int, 
         restarts=0,
         uninstall_interrupt=None,
         before_uninstall=None,
+        before_config=None,
         upgrade_pending=stage is Stage.APPLY and _needs_upgrade(entry),
         force_steps=force or entry.force_steps,
     )

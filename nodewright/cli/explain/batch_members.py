@@ -1,6 +1,5 @@
 """Finds the unfinished nodes of the current batch, which `explain` names as the reason for a wait (CLI-10)."""
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
@@ -11,7 +10,6 @@ from nodewright.model.pick import DEFAULT_COMPARTMENT
 from nodewright.model.reason import Code, Reason
 from nodewright.words import shortened
 
-_COMPARTMENT: Final = re.compile(r" in compartment (\S+)")
 _SHOWN: Final = 5
 Members = Mapping[str, Sequence[str]]
 """Maps each compartment to the unfinished nodes of its batch."""
@@ -23,7 +21,7 @@ def members_of(cr: str, nodes: Iterable[Node]) -> Members:
     found: dict[str, list[str]] = {}
     for node in nodes:
         picked = pick.parse(node.metadata.annotations.get(keys.pick_key(cr)))
-        if picked is not None and not picked.over and not picked.outcome:
+        if picked is not None and picked.is_open:
             found.setdefault(picked.compartment, []).append(node.name)
     return found
 
@@ -35,8 +33,7 @@ def release_by(reason: Reason, members: Members) -> str:
     """
     if reason.code is not Code.BATCH_FULL:
         return reason.release
-    where = _COMPARTMENT.search(reason.text)
-    names = sorted(members.get(where[1] if where else DEFAULT_COMPARTMENT, ()))
+    names = sorted(members.get(reason.compartment or DEFAULT_COMPARTMENT, ()))
     if not names:
         return reason.release
     return f"{reason.release}: {shortened(names, _SHOWN)}"

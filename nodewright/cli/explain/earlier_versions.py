@@ -1,5 +1,7 @@
 """Shows which package versions a halted rollout was replacing, so that the user can roll back to them (HLT-10)."""
 
+import json
+import shlex
 from collections import Counter
 from typing import Final
 
@@ -30,8 +32,22 @@ def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
     texts = [
         f"{versions or 'none of the packages'} ({counted(n, 'node')})" for versions, n in found.most_common(_SHOWN)
     ]
-    back = ". To roll back, apply the earlier manifest" if any(found) else ""
+    back = f". To roll back, {_way_back(cr)}" if any(found) else ""
     return {EARLIER_VERSIONS: f"the nodes that this rollout has not changed still have {'; '.join(texts)}{back}"}
+
+
+def _way_back(cr: CR) -> str:
+    """Admission rejects a lower version of a package with `uninstall.enabled` (ADM-18), so that is turned off first."""
+    packages = cr.spec.packages if cr.spec is not None else {}
+    off = {
+        name: {"uninstall": {"enabled": False}}
+        for name, each in packages.items()
+        if each.uninstall.enabled and not each.uninstall.apply
+    }
+    if not off:
+        return "apply the earlier manifest"
+    patch = shlex.quote(json.dumps({"spec": {"packages": off}}, separators=(",", ":")))
+    return f"apply the earlier manifest after you run: kubectl patch nodewright {cr.name} --type merge -p {patch}"
 
 
 def _installed(cr: CR, node: Node) -> str:

@@ -48,6 +48,7 @@ TOLD: Final = (
     "DrainBlocked",
     "Blocked",
     "Waiting",
+    "RebootNotConfirmed",
     EARLIER_VERSIONS,
     _CONFIG_UPDATE_HELD,
     Code.LEGACY_HOLD.value,

@@ -1,6 +1,5 @@
 """Suggests one command for each reason why a node can be waiting (CLI-10)."""
 
-import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -13,11 +12,6 @@ from nodewright.operator.caches.informers import BY_CR_AND_NODE
 
 Command = Callable[[str, str, str, Reason], str]
 """Builds a command from NodeWright, node, package (may be empty) and reason."""
-
-_PREDECESSOR: Final = re.compile(r"NodeWright ([a-z0-9.-]+)")
-_JOB: Final = re.compile(r"delete (?:the )?Job ([a-z0-9.-]+)")
-_BUDGET: Final = re.compile(r"\(PodDisruptionBudget ([^/\s]+)/([^)\s]+)\)")
-_TAINT: Final = re.compile(r"([^\s,=]+)(?:=[^:,\s]*)?:(NoSchedule|NoExecute|PreferNoSchedule)")
 
 
 def command_for(reason: Reason, *, cr: str, node: str, package: str) -> str:
@@ -44,12 +38,13 @@ def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str
     """Return the command that the user must run after fixing the cause, or None if none is needed (JOB-6, JOB-15b)."""
     if reason.code in (Code.UNRESPONSIVE, Code.NEVER_ACKNOWLEDGED):
         return Then("kubectl nodewright node ignore", node)
+    if reason.code is Code.DRAIN_TIMEOUT:
+        return Then(f"kubectl nodewright node reset --nodewright {cr}", node)
     if reason.code is not Code.STAGE_FAILED:
         return None
-    if package and "rerun the package, " in reason.release:
+    if package and reason.rerun:
         return Then(f"kubectl nodewright package rerun {package} --nodewright {cr} --node", node)
-    job = _JOB.search(reason.release)  # a failed uninstall, which a rerun would cancel (INT-15a)
-    return Then(f"kubectl delete job --namespace {namespace}", job[1]) if job else None
+    return Then(f"kubectl delete job --namespace {namespace}", reason.job) if reason.job else None
 
 
 def _show(cr: str, node: str, package: str, reason: Reason) -> str:
@@ -73,7 +68,7 @@ def _spec(cr: str, node: str, package: str, reason: Reason) -> str:
 
 
 def _taint(cr: str, node: str, package: str, reason: Reason) -> str:
-    found = _TAINT.findall(reason.text)
+    found = [(taint.key, taint.effect) for taint in reason.taints]
     removable = " ".join(f"{key}:{effect}-" for key, effect in found if key not in CONDITION_TAINTS)
     if removable:
         return f"kubectl taint node {node} {removable}"
@@ -88,11 +83,10 @@ def _pods(cr: str, node: str, package: str, reason: Reason) -> str:
 def _eviction(cr: str, node: str, package: str, reason: Reason) -> str:
     """Return a command for a blocked drain, which either edits `drainConfig` or shows the PodDisruptionBudget."""
     del node, package
-    if "drainConfig" in reason.release:
+    if reason.field:
         return f"kubectl edit nodewright {cr}"
-    budgets = set(_BUDGET.findall(reason.text))
-    if len(budgets) == 1:
-        namespace, name = budgets.pop()
+    if len(reason.budgets) == 1:
+        namespace, _, name = reason.budgets[0].partition("/")
         return f"kubectl describe poddisruptionbudget --namespace {namespace} {name}"
     return "kubectl get poddisruptionbudgets --all-namespaces"
 
@@ -115,8 +109,8 @@ def _other_interrupt(cr: str, node: str, package: str, reason: Reason) -> str:
     NodeWright, the command describes that NodeWright's Jobs. Suggesting `explain` for the other NodeWright would not
     help, because the two NodeWrights may be waiting for each other.
     """
-    found = _PREDECESSOR.search(reason.text)
-    return _its("jobs,pods")(found[1], node, package, reason) if found else _logs(cr, node, package, reason)
+    other = reason.nodewright
+    return _its("jobs,pods")(other, node, package, reason) if other else _logs(cr, node, package, reason)
 
 
 def _events(cr: str, node: str, package: str, reason: Reason) -> str:

@@ -34,7 +34,7 @@ def approve(sight: Sight, cr: CR, plan: Plan, approvals: list[int]) -> bool:
     held = store.get(cr.name)
     metadata = msgspec.structs.replace(
         held.metadata,
-        annotations=held.metadata.annotations | {keys.APPROVED: f"{record.revision}/{record.approval}"},
+        annotations=held.metadata.annotations | {keys.APPROVED: record.request},
         resource_version=str(int(held.metadata.resource_version) + 1),
     )
     store.observe(msgspec.json.encode(msgspec.structs.replace(held, metadata=metadata)))

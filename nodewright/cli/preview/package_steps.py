@@ -5,8 +5,7 @@ from dataclasses import dataclass
 
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec, Package
-from nodewright.engine.node.install_lane import next_stage
-from nodewright.engine.node.owed import owed_interrupts
+from nodewright.engine.node.owed import next_stage, owed_interrupts
 from nodewright.engine.node.package_order import package_order
 from nodewright.model import node_state
 from nodewright.model.node_state import Entry, Malformed, Stage, State

@@ -24,6 +24,7 @@ from nodewright.engine.pulls.state import IN_LINE
 from nodewright.engine.rollout.batch import Batch, Round
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
 from nodewright.engine.rollout.decisions import Decided
+from nodewright.engine.rollout.membership import Membership
 from nodewright.engine.rollout.predecessors import is_disabled, is_held, sort_key
 from nodewright.model.demand import Group, Place, Precedence, Site, Want
 from nodewright.model.pick import Claim
@@ -176,10 +177,8 @@ class Admission:
 
     def _unclaimed_in_progress(self) -> Iterator[NodeFacts]:
         for cohort in self._budgets.cohorts:
-            traits, pick = cohort.traits, cohort.traits.pick
-            is_member = pick is not None and not pick.over and traits.involved
-            works = not (pick.outcome or pick.returned or traits.set_aside) if pick and is_member else traits.at_work
-            if works and not traits.busy and traits.outcome is None:
+            state = cohort.traits.membership
+            if state.holds_slot and state is not Membership.LEAVING and not cohort.traits.busy:
                 unclaimed = (node for node in cohort.nodes.values() if node.pick is None or node.pick.claim is None)
                 yield from (node for node in unclaimed if self._site(node) and not self._is_unread(node))
 
@@ -263,7 +262,7 @@ class Admission:
         first = self._facts[each.group.nodes[place]]
         refused = next(iter(batches.values())).refused
         is_late = first.name in refused and all(name in refused for name in each.group.nodes)
-        return is_late, self._rank[each], each.names, first.preference
+        return is_late, self._rank[each], first.preference[0][:2], each.names, first.preference
 
     def _pick_domain(self, each: Waiting, batches: Mapping[str, Batch], held: Mapping[Place, Reason]) -> bool:
         """Select all nodes of a domain that must start together, or none of them (BUD-6).
@@ -330,7 +329,9 @@ class Admission:
         holds = {
             name: reason
             for name, reason in self.turns.items()
-            if reason.code.startswith(_HOLDS_DOMAIN) or reason is IN_LINE
+            if reason.code.startswith(_HOLDS_DOMAIN)
+            or reason is IN_LINE
+            or (reason.code is Code.PREDECESSOR and reason.nodewright)
         }
         for cohort in self._budgets.cohorts:
             traits = cohort.traits

@@ -41,6 +41,8 @@ def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
 
     This is so if the node is already disrupted, or if none of its policies existed when it was selected for a batch.
     """
+    if node.asks_to_cordon:
+        return False
     if node.own_cordon or has_begun_disruption(scope, node):
         return True
     created = (ledger.accounts[place.policy].policy.created for place in ledger.entries[node.name].site)

@@ -14,6 +14,7 @@ from nodewright.api.maintenance_policy import Topology
 from nodewright.api.status import Status
 from nodewright.engine.node.never_served import may_be_new
 from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.batch_size import ceiling
 from nodewright.model import pick
@@ -46,6 +47,13 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
     def is_ignored(self) -> bool:
         """Whether the node has the ignore label (ROL-2)."""
         return self.node.metadata.labels.get(keys.IGNORE_LABEL) == "true"
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the node is cordoned, not Ready or being removed, or was tainted during a change (BUD-3)."""
+        node = self.node
+        is_tainted = bool(node.spec.taints) and any(each.blocked_since for each in self.picks.values())
+        return node.spec.unschedulable or not is_ready(node) or is_being_removed(node) or is_tainted
 
     @property
     def is_in_progress(self) -> bool:
@@ -103,7 +111,7 @@ class Account:
         """Add a node to the counts if `step` is 1, or remove it if `step` is -1."""
         node = entry.node
         self.total += step
-        if entry.claimants or node.spec.unschedulable or not is_ready(node):
+        if entry.claimants or entry.is_down:
             (self.unavailable.add if step > 0 else self.unavailable.remove)(node.name)
         if self.topology is None:
             return
@@ -164,13 +172,13 @@ class Ledger:
         is_new, labels = may_be_new(node, self._settings), meta.labels
         picks, claimants = {}, []
         for cr in sorted(self._inputs[1]):
-            found = pick.parse(meta.annotations.get(keys.pick_key(cr)))
+            found = pick.pick_of(cr, node)
             if found is not None:
                 picks[cr] = found
             if found is not None and found.claim is not None:
                 claimants.append(cr)
                 labels = _as_claimed(labels, found.claim.domains)
-            elif meta.annotations.get(keys.cordon_key(cr)) == "true" and not is_new:
+            elif meta.annotations.get(keys.cordon_key(cr)) == "true" and node.spec.unschedulable and not is_new:
                 claimants.append(cr)  # it was in progress before the policy was created
         site = tuple(Place(each.policy.name, each.domain_of(meta.name, labels)) for each in accounts)
         return Entry(node, site, labels, picks, tuple(claimants), is_new and not claimants)

@@ -147,7 +147,11 @@ class OutcomeCache:
                 is_same, keeps_waiting = old == new, _waits_for_batch(old) and _waits_for_batch(new)
             if is_same:
                 continue
-            if keeps_waiting and outcomes[name].reason == before.reason:
+            if (
+                keeps_waiting
+                and outcomes[name].reason == before.reason
+                and not self._lasting[name].node.spec.unschedulable
+            ):
                 outcomes.put(name, msgspec.structs.replace(outcomes[name], reason=after.reason))
                 self._decided[name] = after
             else:

@@ -60,7 +60,7 @@ class EngineCache:
     """The caches of all NodeWrights. `limit` is the most nodes that one reconcile works on (see `NODE_LIMIT`)."""
 
     def __init__(self, settings: PlanSettings, limit: int) -> None:
-        self._settings = settings
+        self.settings = settings
         self.limit = limit
         self.completeness = NodeMemo[bool]()
         self.ledger = Ledger(settings)
@@ -75,7 +75,7 @@ class EngineCache:
         self.completeness.prune(snapshot)
         if found is not None and _is_scope_of(found.scope, cr):
             return found
-        scope = Scope.of(cr, spec, self._settings)
+        scope = Scope.of(cr, spec, self.settings)
         if found is not None and not scope.deleting and scope.asks_the_same(found.scope):
             found.change_batching(scope)
         else:

@@ -108,7 +108,7 @@ def _look_at(situation: Situation, node: NodeFacts, found: _Found) -> None:
     if not _can_be_deferred(situation, node):
         return
     recorded = hold_start(scope.keys, node.node, now)
-    works = is_at_work(node) or node.own_cordon
+    works = (is_at_work(node) or node.own_cordon) and not node.asks_to_cordon
     pods: Sequence[str] | None
     if works:
         gate = situation.gates.get(name)

@@ -8,13 +8,16 @@ from collections.abc import Iterator
 from typing import Final
 
 from nodewright.api import keys
-from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
+from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
+from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.review import Review, is_present, waits_to_start
 from nodewright.model.health import Phase
 from nodewright.model.health_record import FailedNode
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.texts import shorten
 from nodewright.model.write_key import configmap_key
+from nodewright.words import shortened
 
 _FAILURES_SHOWN: Final = 5
 _NAMES_SHOWN: Final = 10
@@ -42,13 +45,19 @@ def hold(situation: Situation) -> Hold | None:
             HoldCondition("Stalled", reason.code.value, message),
             HoldCondition("Waiting", reason.code.value, reason.text),
         ]
-        return Hold(nodes=_all_waiting(situation, review, reason), conditions=tuple(conditions))
+        returned = dict.fromkeys((node.name for node in _unchanged(situation, review)), reason)
+        return Hold(nodes=_all_waiting(situation, review, reason), give_back=returned, conditions=tuple(conditions))
     nodes = {} if review.is_stored else _all_waiting(situation, review, _recording(situation))
+    if proving := sorted(review.record.proving.values()):
+        reason = _failed_first(situation, proving)
+        nodes |= dict.fromkeys(_all_waiting(situation, review, reason).keys() - set(proving), reason)
+        conditions.append(HoldCondition("Waiting", reason.code.value, reason.text))
     if review.unapproved:
         reason = _approval(situation, review)
         nodes |= dict.fromkeys(review.unapproved, reason)
-        conditions.append(HoldCondition("Waiting", reason.code.value, f"{reason.text}; run: {reason.command}"))
-    return Hold(nodes=nodes, conditions=tuple(conditions))
+        message = f"{reason.text} (annotation {keys.APPROVED}={review.record.request} grants it); run: {reason.command}"
+        conditions.append(HoldCondition("Waiting", reason.code.value, message))
+    return Hold(nodes=nodes, give_back=_superseded(situation, review), conditions=tuple(conditions))
 
 
 def _all_waiting(situation: Situation, review: Review, reason: Reason) -> dict[str, Reason]:
@@ -56,10 +65,51 @@ def _all_waiting(situation: Situation, review: Review, reason: Reason) -> dict[s
     return {name: reason for name in waiting if name not in situation.new}
 
 
+def _unchanged(situation: Situation, review: Review) -> Iterator[NodeFacts]:
+    """Yield the nodes that were admitted but can still return to service, since no stage has disrupted them (GUA-3)."""
+    scope = situation.scope
+    for node in situation.facts.values():
+        if node.pick is None or not node.is_member or node.pick.new or node.complete or node.awaits_health:
+            continue
+        if node.node.metadata.uid in review.record.failed or has_begun_disruption(scope, node):
+            continue
+        if (is_at_work(node) or node.own_cordon) and (is_disruptive(scope, node) or not node.unproven):
+            yield node
+
+
+def _superseded(situation: Situation, review: Review) -> dict[str, Reason]:
+    """Return the nodes that a growing batch admitted for an earlier revision. This one starts small again (GUA-5)."""
+    if not situation.scope.spec.deployment_policy:
+        return {}
+    reason, record = (
+        Reason(Code.EVALUATION, "the batches start again for the edited packages", NEXT_PASS),
+        review.record,
+    )
+    return {
+        node.name: reason
+        for node in _unchanged(situation, review)
+        if node.health is not None and not node.unproven
+        if node.health.revision != record.revision or node.health.content not in ("", record.content)
+    }
+
+
+def _failed_first(situation: Situation, nodes: list[str]) -> Reason:
+    return Reason(
+        Code.FAILED_FIRST,
+        f"the nodes that halted the rollout get the new revision first: {shortened(nodes, _NAMES_SHOWN)}",
+        "those nodes pass their health checks, or are ignored",
+        command=f"kubectl nodewright explain {situation.scope.name} {nodes[0]}",
+    )
+
+
 def _halted(situation: Situation, review: Review) -> Reason:
     name, health = situation.scope.name, situation.scope.spec.health
     tolerated = health.max_failed if health is not None else 0
     revision = review.record.revision
+    if len(review.record.failed) <= tolerated:
+        command = f"kubectl nodewright resume {name}"
+        text = f"the rollout is halted: {len(review.record.lost)} nodes in a row were deleted before they had passed"
+        return Reason(Code.TOO_MANY_FAILURES, text, f"you apply a fix, or run: {command}", command=command)
     text = f"the rollout is halted: more nodes have failed at revision {revision} than maxFailed ({tolerated}) allows"
     release = (
         "you apply a fixed version or configuration, the failed nodes recover or are ignored, or you raise maxFailed"
@@ -70,7 +120,7 @@ def _halted(situation: Situation, review: Review) -> Reason:
     return Reason(
         Code.TOO_MANY_FAILURES,
         text,
-        f"{release}. To stop counting failed nodes that were deleted or deselected, run: {command}",
+        f"{release}. To stop counting failed nodes that were deleted, run: {command}",
         command=command,
     )
 
@@ -79,12 +129,13 @@ def _failures(situation: Situation, review: Review) -> str:
     failed = sorted(review.record.failed.items(), key=lambda each: each[1].number)
     texts = [f"{each.name} ({_failure(situation, uid, each)})" for uid, each in failed[:_FAILURES_SHOWN]]
     more = len(failed) - len(texts)
+    texts += [f"{name} (deleted)" for name in review.record.lost]
     return ", ".join(texts) + (f" and {more} more" if more else "")
 
 
 def _failure(situation: Situation, uid: str, failed: FailedNode) -> str:
     if not is_present(uid, failed, situation.facts):
-        return "deleted or no longer selected"
+        return "deleted"
     node = situation.facts[failed.name]
     if node.health is not None and node.health.phase is Phase.FAILED:
         return node.health.failure_text
@@ -95,7 +146,7 @@ def _recording(situation: Situation) -> Reason:
     name = keys.health_configmap_name(situation.scope.name)
     answer = situation.snapshot.refused.get(configmap_key(name))
     if answer is None:
-        return Reason(Code.EVALUATION, "the operator is recording a node's failure", NEXT_PASS)
+        return Reason(Code.EVALUATION, "the operator is recording a failure or an edit", NEXT_PASS)
     text = f"ConfigMap {name}, which records failed nodes, was rejected: {shorten(answer.text)}"
     return Reason(Code.CONFIG_REFUSED, text, "the API server accepts a retry of the ConfigMap")
 
@@ -105,7 +156,7 @@ def _approval(situation: Situation, review: Review) -> Reason:
     return Reason(
         Code.APPROVAL_REQUIRED,
         f"batch {batch} of revision {revision} has finished and needs an approval",
-        f"the NodeWright has the annotation {keys.APPROVED}={revision}/{batch}",
+        f"the NodeWright has the annotation {keys.APPROVED}={review.record.request}",
         command=f"kubectl nodewright approve {situation.scope.name}",
     )
 

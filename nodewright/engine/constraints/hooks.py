@@ -10,10 +10,11 @@ from typing import Final, NamedTuple
 
 from nodewright.api.hooks import When
 from nodewright.api.workloads import Pacing
-from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work, is_status_in_flight
+from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_status_in_flight
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decisions import Decided
+from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.model.hooks import HookCall, HookReplies, HookReply, Verdict, refusal_text
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code, Reason
@@ -103,7 +104,7 @@ class _Asking:
             self.calls.add(call if result is None else replace(call, batch=result.state.current_batch))
         self._repeated.clear()
         for compartment, result in decided.results.items():
-            picks = {name: pick for name in result.picked if (pick := decided.decisions[name].pick) is not None}
+            picks = {name: pick for name in result.admitted if (pick := decided.decisions[name].pick) is not None}
             if picks := {name: pick for name, pick in picks.items() if self._waits(situation.facts[name])}:
                 self._ask(decided, compartment, picks)
         return len(self.held) > before
@@ -145,9 +146,10 @@ class _Asking:
             self.held[node.name] = self.refused.setdefault(node.name, refusal).reason
 
     def _waits(self, node: NodeFacts) -> bool:
-        """Whether the node needs the hooks' permission: it has work left, is not in a batch yet, and is not new."""
+        """Whether the node needs the hooks' permission: it is not new, and would join a batch or be cordoned."""
         situation = self._situation
-        if node.outcome is not None or node.is_member or is_at_work(node):
+        is_in_service = node.asks_to_cordon and not (node.pick is not None and node.pick.new)
+        if node.outcome is not None or not (membership_of(node) is Membership.NONE or is_in_service):
             return False
         earlier = situation.holds.nodes.get(node.name)
         is_free = situation.holds.everywhere is None if earlier is None else earlier.code in _REFUSED

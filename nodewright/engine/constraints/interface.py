@@ -11,6 +11,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.pulls.state import Pulls
 from nodewright.engine.rollout.decisions import Decided
+from nodewright.engine.rollout.membership import membership_of
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.rollout.review import Review
 from nodewright.model.deferrals import Deferrals
@@ -48,10 +49,7 @@ class Hold:
     conditions: tuple[HoldCondition, ...] = ()
     """Further conditions, such as a `Waiting` for each code in use and a `Stalled`."""
     give_back: Mapping[str, Reason] = field(default_factory=dict)
-    """Nodes in progress that must leave their batch, which also releases their `Claim` and cordon (WIN-4).
-
-    List these nodes in `nodes` too, and set `stops_work`.
-    """
+    """Nodes in progress that must leave their batch, which also releases their `Claim` and cordon (WIN-4)."""
     parked: AbstractSet[str] = frozenset()
     """The blocked nodes that stay in their batch. Each has `parked` set in its `Pick` until it continues."""
     pulls: Pulls | None = None
@@ -84,14 +82,18 @@ class Holds:
         if not hold.stops_work and self.everywhere is not None:
             nodes = {}
         elif not hold.stops_work:
-            nodes = {name: reason for name, reason in nodes.items() if name in facts and not is_at_work(facts[name])}
+            nodes = {
+                name: reason
+                for name, reason in nodes.items()
+                if name in facts and not membership_of(facts[name]).may_continue
+            }
         elif hold.everywhere is not None:
-            nodes = dict.fromkeys(facts, hold.everywhere)
+            nodes = dict.fromkeys(facts, hold.everywhere) | dict(nodes)
         conditions = (*self.conditions, *filter(None, [hold.condition]), *hold.conditions)
         return Holds(
             self.everywhere or hold.everywhere,
             self.stopped or stops_all,
-            {**nodes, **self.nodes},
+            {**hold.give_back, **nodes, **self.nodes},
             conditions,
             self.deadlines if hold.ask_again_at is None else (*self.deadlines, hold.ask_again_at),
             give_back={**hold.give_back, **self.give_back},
@@ -147,9 +149,7 @@ Constraint = Callable[[Situation], Hold | None]
 
 def is_at_work(node: NodeFacts) -> bool:
     """Whether the node is already in progress. False if it has yet to start, or to resume after a failure (ROL-10a)."""
-    if node.pick is not None and node.is_member:
-        return not (node.pick.outcome or node.set_aside)
-    return node.unfinished or node.own_cordon
+    return membership_of(node).keeps_batch_open
 
 
 def is_status_in_flight(situation: Situation) -> bool:

@@ -1,6 +1,14 @@
 """A node waits until every NodeWright that is ahead in priority order is complete on that node (ROL-17)."""
 
+from typing import Final
+
+from msgspec.structs import replace
+
 from nodewright.engine.constraints.interface import Hold, Situation
+from nodewright.engine.disruption.disruptive import has_begun_disruption
+
+_POLL_SECONDS: Final = 10.0
+"""How often a cordoned node checks the status of a `sequencing: all` predecessor, which triggers no reconcile."""
 
 
 def hold(situation: Situation) -> Hold | None:
@@ -12,10 +20,27 @@ def hold(situation: Situation) -> Hold | None:
     turn = situation.turn
     if turn is None:
         return None
-    if turn.barrier is None:
-        return Hold(nodes=turn.on(situation.facts), stops_work=True)
-    # The predecessor may need the room of a claimed node, so that node has to finish (BUD-10).
-    claimed = {name for name in situation.claimed if name in situation.facts and not situation.facts[name].outcome}
-    if claimed and (spared := claimed - turn.on(situation.facts).keys()):
-        return Hold(nodes=dict.fromkeys(situation.facts.keys() - spared, turn.barrier), stops_work=True)
-    return Hold(everywhere=turn.barrier, stops_work=True)
+    facts, barrier = situation.facts, turn.barrier
+    held = turn.on(facts) if barrier is None else dict.fromkeys(facts, barrier)
+    if barrier is not None:
+        # The predecessor may need the room of a claimed node, so that node has to finish (BUD-10).
+        claimed = {name for name in situation.claimed if name in facts and not facts[name].outcome}
+        for name in claimed - turn.on(facts).keys() if claimed else ():
+            del held[name]
+    give_back = {}
+    cordoned = [node for name in held if (node := facts[name]).own_cordon and node.node.spec.unschedulable]
+    for node in cordoned:
+        reason = held[node.name]
+        if not turn.yields(node.node):
+            held[node.name] = replace(reason, text=f"{reason.text}; the node stays cordoned and is out of service")
+        elif has_begun_disruption(situation.scope, node):
+            del held[node.name]  # a half-changed node finishes (GUA-6)
+        elif node.outcome is None:
+            give_back[node.name] = reason
+    return Hold(
+        everywhere=barrier if len(held) == len(facts) else None,
+        nodes=held,
+        stops_work=True,
+        give_back=give_back,
+        ask_again_at=situation.now + _POLL_SECONDS if barrier is not None and cordoned else None,
+    )

@@ -7,6 +7,7 @@ from nodewright.api import keys
 from nodewright.api.workloads import Pacing
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
 from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.progress import seconds
 from nodewright.engine.pulls.state import IN_LINE, Pull, Pulls, read_pulls
 from nodewright.model.reason import Code, Reason
 from nodewright.model.texts import shorten
@@ -17,6 +18,8 @@ GATHER_SECONDS: Final = 15.0
 
 The wait is needed because no node can join a batch that has started.
 """
+STALLS_AFTER: Final = 300.0
+"""A shorter outage of a registry does not fail a deployment tool that watches `Stalled` (GUA-7)."""
 _NAMES_SHOWN: Final = 5
 
 
@@ -34,10 +37,12 @@ def hold(situation: Situation) -> Hold | None:
         in_line = {name: IN_LINE for name, each in pulls.items() if until is not None or not each.is_done}
         starting = (pulls[node.name] for node in due if node.name in in_line)
         held = in_line | {each.node.name: _pulling(situation, each) for each in starting} | held
+    failed = (last for each in pulls.values() if (last := each.result or each.stored) and last.failures)
+    stalls_at = min((seconds(last.since or last.time) + STALLS_AFTER for last in failed), default=0.0)
     return Hold(
         nodes=held,
-        conditions=tuple(_conditions(held)),
-        ask_again_at=until,
+        conditions=tuple(_conditions(held, stalls=stalls_at <= situation.now)),
+        ask_again_at=min((at for at in (until, stalls_at) if at and at > situation.now), default=None),
         pulls=Pulls(pulls, before.nodes, may_start=before.everywhere is None),
     )
 
@@ -91,11 +96,12 @@ def _failed(situation: Situation, pull: Pull) -> Reason:
     )
 
 
-def _conditions(held: Mapping[str, Reason]) -> Iterator[HoldCondition]:
+def _conditions(held: Mapping[str, Reason], *, stalls: bool) -> Iterator[HoldCondition]:
     if pulling := sorted(name for name, reason in held.items() if reason.code is Code.PULLING):
         more = f" and {len(pulling) - _NAMES_SHOWN} more" if len(pulling) > _NAMES_SHOWN else ""
         yield HoldCondition("Waiting", Code.PULLING.value, f"pulling images: {', '.join(pulling[:_NAMES_SHOWN])}{more}")
     if failed := sorted(reason.text for reason in held.values() if reason.code is Code.IMAGE_PULL):
         message = "; ".join(failed[:_NAMES_SHOWN])
         yield HoldCondition("Waiting", Code.IMAGE_PULL.value, message)
-        yield HoldCondition("Stalled", Code.IMAGE_PULL.value, message, when_idle=True)
+        if stalls:
+            yield HoldCondition("Stalled", Code.IMAGE_PULL.value, message, when_idle=True)

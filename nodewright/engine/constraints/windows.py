@@ -18,6 +18,7 @@ from nodewright.engine.disruption.disruptive import has_begun_disruption, is_dis
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress
+from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.maintenance import Maintenance
 from nodewright.model.reason import Code, Reason
@@ -98,7 +99,7 @@ class _Held:
             return
         if not is_disruptive(situation.scope, node) or has_begun_disruption(situation.scope, node):
             return
-        if node.pick is not None and node.pick.parked:
+        if membership_of(node) in (Membership.PARKED, Membership.READMITTING):
             self.nodes[node.name] = closure
         elif closure.is_closed:
             self.nodes[node.name] = closure
@@ -156,11 +157,13 @@ def _closure(situation: Situation, policies: Sequence[Maintenance], *, disruptiv
     if opening == now:
         return None
     has_window = next_common_window(calendars, now) is not None
-    frozen = [(each, freeze) for each in policies if (freeze := each.calendar.freeze(now)) is not None]
+    ahead = ((each, calendar.freeze_ahead(now)) for each, calendar in zip(policies, calendars, strict=True))
+    frozen = [(each, freeze) for each, freeze in ahead if freeze is not None]
     if frozen:
         policy, freeze = max(frozen, key=lambda each: each[1].end)
         end = "" if freeze.end == math.inf else f" until {rfc3339(freeze.end)}"
-        code, text = Code.FROZEN, f"MaintenancePolicy {policy.name} has an active freeze, {freeze.name}{end}"
+        what = "an active freeze" if freeze.start <= now else "a freeze that begins in less than minRemaining"
+        code, text = Code.FROZEN, f"MaintenancePolicy {policy.name} has {what}, {freeze.name}{end}"
     else:
         # With several policies, name all: which of them is closed changes while the node keeps waiting.
         timed = [each for each in policies if each.calendar.windows]

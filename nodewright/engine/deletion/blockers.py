@@ -85,7 +85,7 @@ _HOLDS: Final = frozenset({
     Code.JOB_NAME_TAKEN, Code.JOB_REFUSED, Code.CONFIG_REFUSED, Code.WRITE_FAILED, Code.NEVER_ACKNOWLEDGED,
     Code.POD_NOT_CREATED, Code.POD_WAITING, Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO,
     Code.INVALID_SPEC, Code.UNRESPONSIVE, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
-    Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
+    Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.BUDGET_USED_UP,
 })  # fmt: skip
 """The reasons that block an uninstall until a user acts. All others resolve without help."""
 

@@ -1,12 +1,13 @@
 """Cleans up after nodes that a NodeWright no longer selects, or that were deleted (ROL-1, ROL-19, JOB-11, CON-16)."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 import msgspec
 
+from nodewright.api import keys
 from nodewright.engine.cache.nodes import NodeCache, NodeRecord
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.job_views import view_jobs
@@ -18,7 +19,7 @@ from nodewright.engine.rollout.rollout_state import is_published, is_void
 from nodewright.engine.writes.config_updates import unwritable
 from nodewright.engine.writes.foreign_configmaps import is_left
 from nodewright.engine.writes.job_cleanup import marks
-from nodewright.engine.writes.leaving import leave
+from nodewright.engine.writes.leaving import await_reboot, leave
 from nodewright.engine.writes.stage_events import stage_events
 from nodewright.model import node_state
 from nodewright.model.node_plan import ConfigMapDelete, JobDelete, NodePatch, NodePlan
@@ -68,18 +69,21 @@ def _pick(scope: Scope, record: NodeRecord) -> Pick | None:
     return parse(record.node.metadata.annotations.get(scope.keys.pick)) if record.carries else None
 
 
-def _slots(cache: NodeCache, snapshot: Snapshot) -> Counter[str]:
+def _slots(cache: NodeCache, snapshot: Snapshot, rebooting: Container[str]) -> Counter[str]:
     """Count, by compartment, the deselected nodes that still count against the budget (ROL-1, ROL-5).
 
     Such a node has an unfinished Job, the NodeWright's cordon, or writes in progress. A node that is not Ready or
-    cannot be updated is not counted, because it may stay that way.
+    cannot be updated is not counted, because it may stay that way, unless it is `rebooting` (GUA-1).
     """
     held, refused = Counter[str](), unwritable(snapshot)
     for name, record in cache.unselected.items():
         if not record.carries and name not in snapshot.busy:
             continue
         pick = snapshot.busy.get(name) or _pick(cache.scope, record)
-        if pick is None or pick.over or pick.outcome or name in refused or not is_ready(record.node):
+        if name in rebooting and (stored := _pick(cache.scope, record)) is not None:
+            held[stored.compartment] += record.node.metadata.labels.get(keys.IGNORE_LABEL) != "true"
+            continue
+        if pick is None or not pick.is_open or name in refused or not is_ready(record.node):
             continue
         is_cordoned = record.node.metadata.annotations.get(cache.scope.keys.cordon) == "true"
         if name in snapshot.busy or is_cordoned or any(not job.finished for job in _own_jobs(snapshot, record)):
@@ -87,7 +91,7 @@ def _slots(cache: NodeCache, snapshot: Snapshot) -> Counter[str]:
     return held
 
 
-def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
+def leavers(cache: NodeCache, snapshot: Snapshot, now: float = 0.0) -> Leavers:
     """Plan the cleanup of deselected nodes (ROL-1, JOB-3).
 
     A node needs cleanup if it still has the NodeWright's labels or annotations, an unfinished Job, or a Job whose
@@ -98,7 +102,7 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
     """
     plans: list[NodePlan] = []
     stage_warnings: list[StageWarning] = []
-    awaits_status = False
+    awaits_status, rebooting = False, set[str]()
     for record in cache.unselected.values():
         if not record.carries and not record.jobs:
             continue
@@ -108,18 +112,26 @@ def leavers(cache: NodeCache, snapshot: Snapshot) -> Leavers:
             if record.carries or any(not job.finished for job in jobs)
             else None
         )
+        if plan is not None and (wait := await_reboot(cache.scope.keys, record.node, cache.scope.settings, now)):
+            plan = msgspec.structs.replace(wait[0], job_deletes=plan.job_deletes)
+            rebooting.add(record.node.name)
         stage_warnings += [
             not_deleted(job, record.node.name)
             for job in jobs
             if not job.finished and job.metadata.deletion_timestamp is not None
         ]
-        if plan is not None and plan.patch is not None and _tells(_pick(cache.scope, record), snapshot.cr.published):
+        if (
+            plan is not None
+            and plan.patch is not None
+            and plan.pick is None
+            and _tells(_pick(cache.scope, record), snapshot.cr.published)
+        ):
             plan, awaits_status = None, True
         if any(_is_news(job) for job in jobs):
             plan = _with_news(cache.scope, record, plan or NodePlan(record.node), snapshot)
         if plan is not None:
             plans.append(plan)
-    return Leavers(plans, stage_warnings, _slots(cache, snapshot), awaits_status)
+    return Leavers(plans, stage_warnings, _slots(cache, snapshot, rebooting), awaits_status)
 
 
 def _tells(pick: Pick | None, published: Mapping[str, Any]) -> bool:

@@ -13,8 +13,11 @@ from nodewright.engine.deletion.blockers import draft, find_causes, tell_blocked
 from nodewright.engine.deletion.cleanup import cleanup_of
 from nodewright.engine.deletion.uninstalls import Cleaning, plan_uninstalls
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
+from nodewright.engine.node.cr_scope import NodeKeys
 from nodewright.engine.node.stage_warnings import StageWarning, not_deleted
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.status.warnings import Reported, fresh, stage_warning_events
+from nodewright.engine.writes.leaving import await_reboot
 from nodewright.model.node_plan import ConfigMapDelete, JobDelete, NodePlan
 from nodewright.model.objects import Node, nodewright_uid, owner_uid
 from nodewright.model.plan import FinalizerChange, Plan
@@ -29,6 +32,8 @@ class _Found:
     pending: list[Node] = field(default_factory=list)
     terminating: list[StageWarning] = field(default_factory=list)
     waits: bool = False
+    reboots: list[float] = field(default_factory=list)
+    """When each wait for a requested reboot ends."""
 
 
 def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequired) -> Plan:
@@ -36,10 +41,10 @@ def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequ
     cr, reported = snapshot.cr, cache.reported(snapshot.cr)
     if keys.FINALIZER not in cr.meta.finalizers:
         return Plan()
-    found = _look(snapshot, cache, taints)
+    found = _look(snapshot, cache, taints, now)
     homeless = _homeless(snapshot)
     if found.pending and cr.spec is not None:
-        clean = Cleaning(tuple(found.nodes), homeless, tuple(found.terminating))
+        clean = Cleaning(tuple(found.nodes), homeless, tuple(found.terminating), tuple(found.reboots))
         return plan_uninstalls(snapshot, cr.spec, cache, clean, found.pending, now)
     if found.pending or found.nodes or found.waits or homeless:
         return _waiting(snapshot, found, homeless, now, reported, cache.limit)
@@ -53,7 +58,7 @@ def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequ
     return Plan(configmap_deletes=configmaps) if configmaps else Plan(finalizer=FinalizerChange.REMOVE)
 
 
-def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired) -> _Found:
+def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired, now: float) -> _Found:
     """Find the nodes that have packages to uninstall, and plan the cleanup of the other nodes."""
     cr, found = snapshot.cr, _Found()
     for node in snapshot.nodes:
@@ -70,7 +75,11 @@ def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired) -> _F
             found.pending.append(each.node)
             continue
         plan = each.plan
-        if not each.unfinished:
+        may_serve = plan is not None and not each.unfinished and is_ready(node)
+        if may_serve and (wait := await_reboot(NodeKeys.of(cr.name), node, cache.settings, now)):
+            plan, found.waits = None if wait[0].empty else wait[0], True
+            found.reboots.append(wait[1])
+        elif not each.unfinished:
             released = taints.released(plan or NodePlan(each.node))
             plan = None if released.empty else released
         if plan is not None:
@@ -98,7 +107,7 @@ def _waiting(
         job_deletes=homeless,
         status=draft(cr, blocked, now),
         events=fresh(reported, active),
-        wake_at=min(wakes, default=None),
+        wake_at=min((*wakes, *found.reboots), default=None),
     )
 
 

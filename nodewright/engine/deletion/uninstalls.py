@@ -44,6 +44,7 @@ class Cleaning:
     nodes: tuple[NodePlan, ...]
     homeless: tuple[JobDelete, ...]
     terminating: tuple[StageWarning, ...]
+    deadlines: tuple[float, ...] = ()
 
 
 def plan_uninstalls(
@@ -79,7 +80,14 @@ def plan_uninstalls(
     reported, active = caches.reported(cr), active_warnings(result)
     recall(reported, result, active)
     tell_blocked(cr, blocked, reported, active)
-    deadlines = (*wakes, *holds.deadlines, *writes.deadlines, configmaps.wake_at, now if more else None)
+    deadlines = (
+        *wakes,
+        *clean.deadlines,
+        *holds.deadlines,
+        *writes.deadlines,
+        configmaps.wake_at,
+        now if more else None,
+    )
     urgent = decided.urgent or decided.starting or nodes.rebooted
     return Plan(
         configmaps=configmaps.writes,
@@ -109,7 +117,15 @@ def _unstoppable(batches: Batches) -> Batches:
     layout = batches.layout
     if isinstance(layout, Reason):
         layout = Layout({DEFAULT_COMPARTMENT: Compartment(DEFAULT_COMPARTMENT, 1)}, {})
+    layout = replace(layout, compartments={name: _bounded(each) for name, each in layout.compartments.items()})
     return replace(batches, layout=layout, before=replace(batches.before, batch_states=states))
+
+
+def _bounded(compartment: Compartment) -> Compartment:
+    """Remove the `failureThreshold`, which stops no deletion, so that the budget limits failed uninstalls (SAF-2)."""
+    if compartment.strategy is None:
+        return compartment
+    return replace(compartment, strategy=compartment.strategy.model_copy(update={"failure_threshold": None}))
 
 
 def _through(

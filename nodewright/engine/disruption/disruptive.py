@@ -4,31 +4,23 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import is_unverified
 from nodewright.engine.node.owed import owed_interrupts, runs_drained
-from nodewright.engine.node.progress import PackageFacts, Progress, seconds
+from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.model.node_state import Stage, State
 
 
 def is_disruptive(scope: Scope, node: NodeFacts) -> bool:
     """Whether the node's remaining work includes a stage that needs a cordon (INT-1)."""
-    return any(_is_disruptive(scope, package) for package in node.packages)
+    return node.asks_to_cordon or any(_is_disruptive(scope, package) for package in node.packages)
 
 
 def has_begun_disruption(scope: Scope, node: NodeFacts) -> bool:
-    """Whether disruptive work has begun on the node, that is, a stage that needs a cordon has started.
-
-    A stage counts if its package is still incomplete, or if it started after the node was selected for its batch.
-    """
-    if is_unverified(node.health, cordoned=node.own_cordon) or any(_has_begun(scope, each) for each in node.packages):
+    """Whether a stage that needs a cordon has started, and the node has not been back in service since (GUA-2)."""
+    if not node.node.spec.unschedulable:
+        return not node.asks_to_cordon and any(not view.job.finished for view in node.jobs.interrupts)
+    if (node.pick is not None and node.pick.disrupted) or is_unverified(node.health, cordoned=node.own_cordon):
         return True
-    if node.pick is None or node.pick.over:
-        return False
-    picked = seconds(node.pick.time)
-    for view in node.jobs.own:
-        package, stage = scope.spec.packages.get(view.package or ""), view.claim.stage
-        reboots = stage is not Stage.CONFIG and package is not None and package.interrupt is not None
-        if (stage.is_interrupt or reboots) and seconds(view.job.metadata.creation_timestamp) >= picked:
-            return True
-    return False
+    # Adopted nodes and the picks of earlier releases have only node state to show it.
+    return any(_has_begun(scope, each) for each in node.packages)
 
 
 def _is_disruptive(scope: Scope, facts: PackageFacts) -> bool:

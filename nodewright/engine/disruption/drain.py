@@ -153,9 +153,11 @@ def _progress(
     PodDisruptionBudgets do not allow the reboot.
     """
     config, shown = scope.spec.drain_config, _shown(scope, node)
+    earlier = {pod.key for pod in selected if (old := _answer(pod, config, snapshot)) and old.at < seconds(start)}
     blockers = [found for pod in selected if (found := blocker(pod, config)) is not None]
     running = [pod for pod in selected if pod.metadata.deletion_timestamp is None]
-    refused = [each for pod in running if (each := _why_kept(pod, record, config, snapshot, shown)) is not None]
+    tried = (pod for pod in running if pod.key not in earlier)
+    refused = [each for pod in tried if (each := _why_kept(pod, record, config, snapshot, shown)) is not None]
     ends = seconds(start) + (config.timeout_seconds or 0.0) if start is not None else None
     if ends is not None and now >= ends:
         causes = _timed_out(selected, [*refused, *held, *blockers], shown, config, snapshot, ends)
@@ -172,12 +174,12 @@ def _progress(
     for pod in running:
         if pod.metadata.uid in snapshot.evicted:  # each pod is evicted once (INT-6)
             continue
-        answer = _answer(pod, config, snapshot)
+        answer = None if pod.key in earlier else _answer(pod, config, snapshot)
         due = max(evicted.retry_at(record, pod), now if answer is None else eviction_due(answer))
         if now < due:
             wakes.append(due)
         else:
-            evictions.append(PodEviction(pod, delete=config.disable_eviction, grace_seconds=grace))
+            evictions.append(PodEviction(pod, config.disable_eviction, grace, is_first=pod.key in earlier))
     blocking = _sorted([*refused, *held])
     return replace(drain, evictions=tuple(evictions), blocking=blocking, wake_at=min(wakes, default=None))
 
@@ -215,7 +217,7 @@ def _why_kept(
     """
     answer = _answer(pod, config, snapshot)
     if answer is not None:
-        return BlockingPod.of(pod, PDB if answer.reason == PDB else FAILED, answer.text)
+        return BlockingPod.of(pod, PDB if answer.reason == PDB else FAILED, answer.text, answer.budget)
     if pod.metadata.uid not in snapshot.evicted:
         before = next((each for each in shown if each.key == pod.key and each.reason in (PDB, FAILED)), None)
         if before is not None:

@@ -1,6 +1,9 @@
 """Why a node waits for its drain, as `explain`, the status and the logs report it."""
 
+from msgspec.structs import replace
+
 from nodewright.engine.disruption.drain import Drain, Phase
+from nodewright.engine.node.cr_scope import Scope
 from nodewright.model.blocking_pod import PDB, RECREATED
 from nodewright.model.objects import Node
 from nodewright.model.reason import Code, Reason
@@ -22,7 +25,12 @@ def why_drain(drain: Drain | None, node: Node) -> Reason:
                 Code.DRAIN_TIMEOUT, text, "the pods leave the node, or you reset the node, which restarts the timeout"
             )
         case Phase.BLOCKED | Phase.DRAINING if drain.blocking:
-            return Reason(Code.DRAIN_BLOCKED, _blocking(drain), _release(drain))
+            budgets = tuple(sorted({pod.budget for pod in drain.blocking if pod.budget}))
+            needs_edit = drain.phase is Phase.BLOCKED or any(
+                p.reason == RECREATED or p.permanent for p in drain.blocking
+            )
+            field = "drainConfig" if needs_edit else ""
+            return Reason(Code.DRAIN_BLOCKED, _blocking(drain), _release(drain), budgets=budgets, field=field)
         case Phase.DRAINING:
             return Reason(Code.DRAIN, f"{_pods(drain.leaving, 'is', 'are')} leaving the node", "the node is drained")
         case Phase.DETACHING:
@@ -34,11 +42,27 @@ def why_drain(drain: Drain | None, node: Node) -> Reason:
             return Reason(Code.DRAIN, "waiting for the list of the node's pods", "the pods are listed")
 
 
+def with_taint_hint(scope: Scope, node: Node, reason: Reason | None) -> Reason | None:
+    """Name the runtime-required taint if `autoTaintNewNodes` put it on serving nodes and a budget blocks a drain."""
+    key = scope.settings.taint_key
+    if reason is None or not reason.budgets or not scope.spec.auto_taint_new_nodes:
+        return reason
+    if not any(taint.key == key for taint in node.spec.taints):
+        return reason
+    text = f"{reason.text}. Evicted pods cannot start on the nodes that autoTaintNewNodes has given the taint {key}"
+    return replace(reason, text=text, release=f"{reason.release}, or you remove that taint from other nodes")
+
+
 def _release(drain: Drain) -> str:
     if drain.phase is Phase.BLOCKED:
         return "the pods are deleted, or drainConfig allows their eviction"
     if any(pod.reason == RECREATED for pod in drain.blocking):
         return "the controller stops creating pods on the node, or drainConfig.skipPods selects them"
+    if any(pod.permanent for pod in drain.blocking):
+        return (
+            "you set drainConfig.evictSystemPods to true, move the pods to other nodes, or relax the "
+            "PodDisruptionBudget, which never allows these pods to go down together"
+        )
     if not drain.leaving:
         return "the PodDisruptionBudget allows the disruption, or the pods move to other nodes"
     if all(pod.reason == PDB for pod in drain.blocking):

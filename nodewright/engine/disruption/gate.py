@@ -11,9 +11,9 @@ import msgspec
 from nodewright.api import keys
 from nodewright.engine.disruption.drain import Drain, Phase, look_at_drain
 from nodewright.engine.disruption.reboot_budgets import reboot_ahead
+from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.node.owed import runs_drained
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.reboots import is_rebooting, may_be_rebooting
 from nodewright.engine.node.stage_warnings import fails_until
@@ -46,15 +46,6 @@ class Gate(msgspec.Struct, frozen=True):
 
 OPEN = Gate()
 _BEFORE_CORDON = Gate(Drain(Phase.CORDON))
-
-
-def behind_drain(scope: Scope, package: PackageFacts) -> bool:
-    """Whether the package's next stage needs a cordoned and drained node (INT-1)."""
-    return (
-        package.entry is not None
-        and package.stage is not None
-        and runs_drained(package.entry, package.stage, scope.spec.packages[package.name])
-    )
 
 
 def drain_ahead(scope: Scope, facts: NodeFacts) -> bool:
@@ -150,7 +141,9 @@ def _left_running(facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> 
         for pod in snapshot.objects.pods_on(cr.name, facts.label):
             if owner_uid(pod.metadata) not in there and not _has_ended(pod):
                 text = f"the interrupt is waiting for pod {pod.metadata.name} of NodeWright {cr.name}"
-                return Reason(Code.MERGED_INTERRUPT, f"{text}, whose Job was deleted", "that pod ends")
+                return Reason(
+                    Code.MERGED_INTERRUPT, f"{text}, whose Job was deleted", "that pod ends", nodewright=cr.name
+                )
     return None
 
 
@@ -181,13 +174,13 @@ def _interrupts(job: Job) -> bool:
 def _interrupt_runs(job: Job) -> Reason:
     whose = job.metadata.labels.get(keys.LABEL_NAME, "")
     text = f"interrupt Job {job.metadata.name} of NodeWright {whose} is running on the node"
-    return Reason(Code.INTERRUPT_RUNNING, text, "that Job ends")
+    return Reason(Code.INTERRUPT_RUNNING, text, "that Job ends", nodewright=whose)
 
 
 def _stage_runs(job: Job) -> Reason:
     whose = job.metadata.labels.get(keys.LABEL_NAME, "")
     text = f"the interrupt is waiting for stage Job {job.metadata.name} of NodeWright {whose} to finish"
-    return Reason(Code.MERGED_INTERRUPT, text, "that Job ends")
+    return Reason(Code.MERGED_INTERRUPT, text, "that Job ends", nodewright=whose)
 
 
 def _runs(job: Job) -> bool:

@@ -62,9 +62,17 @@ def held_by_budgets(node: str, staying: Collection[WorkloadPod], inputs: RebootI
         counted = [pod for pod in staying if view.covers(pod) and _needs_allowance(pod, view)]
         if len(counted) <= _allowance(view, rebooting):
             continue
+        budget, never = "" if view.is_unreadable else view.budget.metadata.key, _never_allows(view, len(counted))
         for pod in counted:
-            held.setdefault(pod.key, BlockingPod.of(pod, PDB, _message(view)))
+            held.setdefault(pod.key, BlockingPod.of(pod, PDB, _message(view), budget, permanent=never))
     return list(held.values())
+
+
+def _never_allows(view: BudgetView, pods: int) -> bool:
+    """Whether the budget forbids taking down this many pods even when all its pods are healthy."""
+    status = view.budget.status
+    is_current = status.expected_pods > 0 and status.observed_generation >= view.budget.metadata.generation
+    return is_current and pods > status.expected_pods - status.desired_healthy
 
 
 def _message(view: BudgetView) -> str:

@@ -7,12 +7,13 @@ from typing import Final, NamedTuple
 
 from nodewright.api.health import Check, ConditionCheck, Health, PodCheck
 from nodewright.api.quantities import QuantityError, parse_quantity
+from nodewright.engine.health.freshness import is_old_condition, is_old_pod
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.health import applies
 from nodewright.model import hooks
 from nodewright.model.checked_pods import CheckedPod
-from nodewright.model.health import NodeHealth
-from nodewright.model.objects import KUBELET_CONDITIONS, Node
+from nodewright.model.health import NodeHealth, Phase
+from nodewright.model.objects import Node
 from nodewright.model.snapshot import Snapshot
 from nodewright.model.texts import shorten
 
@@ -53,7 +54,8 @@ def run_checks(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Sn
 def _results(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Iterator[Result]:
     yield _condition(_READY, facts.node, state)._replace(check="Ready")
     for check in health.checks:
-        yield _run(check, facts, state, snapshot)._replace(check=check.name)
+        if applies(check, facts.node, state, facts.pick):
+            yield _run(check, facts, state, snapshot)._replace(check=check.name)
 
 
 def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Result:
@@ -62,7 +64,7 @@ def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) 
     if check.allocatable is not None:
         return _allocatable(check.allocatable, facts, state)
     if check.pod is not None:
-        return _pods(check.pod, facts.name, state, snapshot)
+        return _pods(check.pod, facts.node, state, snapshot)
     return _hook(check, facts, state, snapshot)
 
 
@@ -73,25 +75,24 @@ def _condition(wanted: ConditionCheck, node: Node, state: NodeHealth) -> Result:
     if found.status != wanted.status:
         detail = f" ({found.reason})" if found.reason else ""
         return _fails(f"condition {wanted.type} is {found.status}{detail}, not {wanted.status}")
-    # The kubelet reports its own conditions together with the new boot ID.
-    if wanted.type not in KUBELET_CONDITIONS and _is_stale(
-        state, found.last_heartbeat_time, found.last_transition_time
-    ):
-        return _fails(f"condition {wanted.type} has not been reported since the reboot")
+    if is_old_condition(found, state):
+        # A soak fails after `stableFor`, which is shorter than the usual interval between two reports.
+        verdict = Verdict.PENDING if state.phase is Phase.SOAKING else Verdict.FAILS
+        return Result(verdict, f"condition {wanted.type} has not been reported since the reboot")
     return PASSES
 
 
 def _allocatable(resource: str, facts: NodeFacts, state: NodeHealth) -> Result:
     now, before = facts.node.status.allocatable.get(resource, "0"), state.baseline.get(resource)
-    if before is None or is_new(facts):
+    if before is None or _amount(before) <= 0 or is_new(facts):
         return PASSES if _amount(now) > 0 else _fails(f"allocatable {resource} is {now}, and must be more than 0")
     if _amount(now) >= _amount(before):
         return PASSES
     return _fails(f"allocatable {resource} was {before} before the change and is {now} now")
 
 
-def _pods(check: PodCheck, node: str, state: NodeHealth, snapshot: Snapshot) -> Result:
-    pods = snapshot.checked_pods(check.query, node)
+def _pods(check: PodCheck, node: Node, state: NodeHealth, snapshot: Snapshot) -> Result:
+    pods = snapshot.checked_pods(check.query, node.name)
     namespace, selector = check.query
     if pods is None:
         return Result(Verdict.PENDING, f"the pods of namespace {namespace} have not been listed")
@@ -99,21 +100,18 @@ def _pods(check: PodCheck, node: str, state: NodeHealth, snapshot: Snapshot) -> 
     if not current:
         return _fails(f"no pod {f'with labels {selector} ' if selector else ''}of namespace {namespace} is on the node")
     for pod in sorted(current, key=lambda each: each.metadata.name):
-        if problem := _problem(pod, state):
+        if problem := _problem(pod, node, state):
             return _fails(f"pod {pod.metadata.key} {problem}")
     return PASSES
 
 
-def _problem(pod: CheckedPod, state: NodeHealth) -> str:
+def _problem(pod: CheckedPod, node: Node, state: NodeHealth) -> str:
     ready = next((each for each in pod.status.conditions if each.type == "Ready" and each.status == "True"), None)
     if pod.metadata.deletion_timestamp is not None:
         return "is terminating"
     if ready is None:
         return "is not Ready"
-    starts = (each.state.running.started_at for each in pod.status.container_statuses if each.state.running)
-    return (
-        "has not been reported Ready since the reboot" if _is_stale(state, ready.last_transition_time, *starts) else ""
-    )
+    return "has not restarted since the reboot" if is_old_pod(pod, node, state) else ""
 
 
 def _hook(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Result:
@@ -142,7 +140,7 @@ def _call(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot)
     """
     defined = snapshot.cr.spec.hooks if snapshot.cr.spec is not None else ()
     hook = next((each for each in defined if each.name == check.hook), None)
-    if hook is None:
+    if hook is None or not applies(check, facts.node, state, facts.pick):
         return None
     batch, compartment = (facts.pick.batch, facts.pick.compartment) if facts.pick is not None else (0, "")
     return hooks.HookCall(hook, state.revision, facts.name, f"{state.phase} {state.since}", batch, compartment)
@@ -151,14 +149,6 @@ def _call(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot)
 def is_new(facts: NodeFacts) -> bool:
     """Whether the node had never served workloads when it was selected for its batch (SAF-3a)."""
     return facts.pick is not None and facts.pick.new
-
-
-def _is_stale(state: NodeHealth, *reported: str | None) -> bool:
-    """Whether a condition or pod status was last reported before the node's reboot.
-
-    `reported` are the timestamps of the report. A report without timestamps is not stale.
-    """
-    return 0 < max(map(seconds, reported)) < seconds(state.rebooted)
 
 
 def _amount(text: str) -> Decimal:

@@ -7,23 +7,31 @@ timer changes the phase only if the health checks have a current result.
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.api.health import Health
 from nodewright.api.status import Status
+from nodewright.engine.disruption.cordon import release
 from nodewright.engine.health.checks import Result, Verdict, hook_calls, is_new, run_checks
+from nodewright.engine.health.freshness import with_old_reports
 from nodewright.engine.node.facts import NodeFacts, with_health
-from nodewright.engine.node.health import with_reboots
+from nodewright.engine.node.health import is_unconfirmed
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.reboots import is_rebooting
+from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.node_status import shut
 from nodewright.model.health import Failure, NodeHealth, Phase, health_of
 from nodewright.model.hooks import HookCall
 from nodewright.model.objects import Taint
 from nodewright.model.outcome import Mode
 from nodewright.model.times import rfc3339
+
+_IN_SERVICE: Final = "InService"
+_NOT_REBOOTED: Final = Failure("RebootNotConfirmed", "the node did not reboot: its boot ID is unchanged")
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,20 +48,41 @@ class Checked:
 
 
 def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
-    """Advance the health phase of every node that has completed its packages but not passed its health checks."""
+    """Advance the health phase of every node that has not passed its health checks."""
     health = context.scope.spec.health
     if health is None or context.scope.deleting:
         return Checked(facts)
     checked, changed = Checked(facts), {}
     for name, node in facts.items():
-        if node.health is None or not node.awaits_health or node.rebooted:
+        if node.health is None or node.health.phase is Phase.PASSED or node.rebooted:
             continue
-        state = _advance(context, health, node, node.health, checked)
+        state = with_old_reports(context, health, node, node.health)
+        if context.mode is Mode.RUN and not node.ignored:
+            state = _with_obstacle(context, health, node, state, checked)
+        if node.awaits_health:
+            state = _advance(context, health, node, state, checked)
         if state != node.health:
             changed[name] = with_health(node, state)
     return Checked(
         {**facts, **changed} if changed else facts, checked.nodes, checked.deadlines, checked.unknown, checked.calls
     )
+
+
+def _with_obstacle(
+    context: Context, health: Health, node: NodeFacts, state: NodeHealth, checked: Checked
+) -> NodeHealth:
+    """Fail an unproven node that stays tainted or unselected for the timeout, until the obstacle is gone (GUA-1)."""
+    if not node.is_blocked:
+        has_recovered = node.awaits_health and state.failure is not None and state.failure.check == _IN_SERVICE
+        return state.entering(Phase.VERIFYING) if has_recovered else state
+    since, reason = node.pick.blocked_since if node.pick is not None else "", shut(context.scope, node)
+    if not since or reason is None or state.phase is Phase.FAILED or is_being_removed(node.node):
+        return state
+    if context.now < (end := seconds(since) + health.timeout_seconds):
+        checked.deadlines.append(end)
+        return state
+    failure = Failure(_IN_SERVICE, reason.text)
+    return replace(state.entering(Phase.FAILED, since=rfc3339(context.now), failure=failure), revision=context.revision)
 
 
 def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealth, checked: Checked) -> NodeHealth:
@@ -63,21 +92,28 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         state = replace(state, revision=context.revision)
     if state.is_checked:
         checked.nodes.add(node.name)
-        state = with_reboots(state, node.node, context.snapshot.objects.jobs_at(node.label))
     if context.mode is not Mode.RUN or context.scope.obstacles.invalid or node.ignored:
         return _stopped(state)
     if state.revision != context.revision:
         # The new revision has no work for this node, as after the removal of a package (HLT-8).
         if state.phase is Phase.SOAKING:
-            return state.entering(Phase.PASSED, since=rfc3339(context.now))
+            is_removed = bool(state.packages) and context.digests.keys().isdisjoint(state.packages)
+            passed = state.entering(Phase.PASSED, since=rfc3339(context.now))
+            return passed if is_removed else replace(state, revision=context.revision)
         return replace(state.entering(Phase.VERIFYING), revision=context.revision)
     if not state.is_checked or _is_disrupted(context, node):
         return _stopped(state)
     state = replace(state, since=state.since or _stamp(context.now))
     if is_entering:
         return state  # the patch that completes the last package always says `verifying`
+    if is_unconfirmed(node.pick, node.node):
+        return state.entering(Phase.FAILED, since=rfc3339(context.now), failure=_NOT_REBOOTED)
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)
+    if is_being_removed(node.node) and (state.failure is None or result.verdict is Verdict.PASSES):
+        result = Result(Verdict.PENDING, "the node is being removed", _IN_SERVICE)  # neither a failure nor a canary
+    elif node.is_blocked and result.verdict is Verdict.PASSES:
+        return replace(state, passing_since="", failing_since="", failure=None)  # `_with_obstacle` decides
     soaks = state.phase is Phase.SOAKING
     after, deadline = (_soak if soaks else _verify)(context, health, node, _noted(state, result, context.now), result)
     if result.verdict in (Verdict.PENDING, Verdict.UNKNOWN):
@@ -118,9 +154,9 @@ def _verify(
         end = _after(state.passing_since, health.stable_seconds)
         if now < end:
             return state, end
-        if health.soak_seconds > 0 and not is_new(node):
+        if health.soak_seconds > 0 and not is_new(node) and not _stays_cordoned(context, node):
             return state.entering(Phase.SOAKING, since=_stamp(now)), 0
-        return state.entering(Phase.PASSED, since=rfc3339(now)), 0
+        return _passed(context, node, state), 0
     end = _after(state.since, health.timeout_seconds)
     if result.verdict is not Verdict.FAILS or now < end:
         return state, end
@@ -129,7 +165,7 @@ def _verify(
 
 
 def _soak(
-    context: Context, health: Health, _node: NodeFacts, state: NodeHealth, result: Result
+    context: Context, health: Health, node: NodeFacts, state: NodeHealth, result: Result
 ) -> tuple[NodeHealth, float]:
     """Return the next health state of a node in `soaking`, and the time at which to look at the node again.
 
@@ -141,8 +177,17 @@ def _soak(
         return (state if now < end else state.entering(Phase.FAILED, since=rfc3339(now), failure=state.failure)), end
     end = _after(state.since, health.soak_seconds)
     if result.verdict is Verdict.PASSES and now >= end:
-        return state.entering(Phase.PASSED, since=rfc3339(now)), 0
+        return _passed(context, node, state), 0
     return state, end
+
+
+def _passed(context: Context, node: NodeFacts, state: NodeHealth) -> NodeHealth:
+    return replace(state.entering(Phase.PASSED, since=rfc3339(context.now)), cordoned=_stays_cordoned(context, node))
+
+
+def _stays_cordoned(context: Context, node: NodeFacts) -> bool:
+    """Whether the node is under another's cordon, so that it gets no workloads when this NodeWright releases it."""
+    return node.node.spec.unschedulable and release(context.scope.keys, node.node)[1] is None
 
 
 def _stopped(state: NodeHealth) -> NodeHealth:

@@ -110,6 +110,7 @@ def _rebooted(scope: Scope, facts: NodeFacts, then: str, jobs: Iterable[Job]) ->
         outcome=None,
         group=None,
         cordon_needed=True,
+        asks_to_cordon=False,
         rebooted=True,
         own_reboot=own,
     )
@@ -185,5 +186,6 @@ def _again(scope: Scope, entry: Entry) -> Entry:
         restarts=0,
         interrupt_pending=False,
         config_keys=(),
+        before_config=None,
         generation=entry.generation or scope.generation,
     )

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 import msgspec
 
 from nodewright.engine.node.cr_scope import Scope
-from nodewright.engine.node.owed import owed_interrupts
-from nodewright.model.node_state import Entry, NodeState, Stage, State
+from nodewright.engine.node.job_views import NodeJobs
+from nodewright.engine.node.owed import is_through, owed_interrupts
+from nodewright.model.node_state import Entry, NodeState, Stage, State, keep_progress, without_config_change
 
 _LANE = frozenset({Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT})
 
@@ -51,7 +52,17 @@ def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, Config
             entry, entries = completed, {**entries, entry.key: completed}
         if entry.stage not in _LANE:
             continue
+        if (restored := _reverted(entry, config)) is not None:
+            entries = {**entries, entry.key: restored}
+            continue
         keys = _keys(scope, name, entry, config)
+        if (
+            keys
+            and not entry.config_keys
+            and (entry.run or entry.config)
+            and is_through(entry, scope.spec.packages[name])
+        ):
+            entry = msgspec.structs.replace(entry, before_config=keep_progress(entry))
         if keys and ignored:
             entries = {**entries, entry.key: _with_keys(entry, keys)}
         elif keys:
@@ -59,6 +70,27 @@ def follow_config(scope: Scope, entries: NodeState, configs: Mapping[str, Config
         else:
             entries = _settled(scope, name, entries, entry, config)
     return entries
+
+
+def _reverted(entry: Entry, config: ConfigTarget) -> Entry | None:
+    """Restore the entry if the configuration is again the one that it completed, and no other began (GUA-3)."""
+    return without_config_change(entry) if entry.config_keys and entry.config == config.mounted else None
+
+
+def with_fixed_config(entries: NodeState, jobs: NodeJobs, configs: Mapping[str, ConfigTarget]) -> NodeJobs:
+    """Mark the Jobs that failed at `apply` or `upgrade` with another configuration, to run them again (GUA-3)."""
+    runs = {
+        entry.run
+        for entry in entries.values()
+        if entry.state is State.ERRORING and entry.stage in (Stage.APPLY, Stage.UPGRADE)
+        if (config := configs.get(entry.name)) is not None and config.mounted not in (None, entry.config)
+    }
+    # The copy of the Job keeps `view_jobs` from reusing the view.
+    return jobs.replacing(
+        msgspec.structs.replace(view, job=msgspec.structs.replace(view.job), matches=False)
+        for view in jobs.own
+        if view.claim.run in runs and view.job.finished
+    )
 
 
 def with_inherited_config(entry: Entry, inherited: str) -> Entry:

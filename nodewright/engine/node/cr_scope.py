@@ -38,6 +38,7 @@ class NodeKeys:
     hold_start: str = ""
     cr: str = ""
     health: str = ""
+    wait: str = ""
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
@@ -56,6 +57,7 @@ class NodeKeys:
             hold_start=keys.hold_start_key(cr),
             cr=cr,
             health=keys.health_key(cr),
+            wait=keys.wait_key(cr),
             pull=keys.pull_key(cr),
             pick=keys.pick_key(cr),
             not_ready=keys.not_ready_condition(cr),

@@ -5,6 +5,7 @@ pure, so the engine caches its result until an input object changes. The engine 
 form batches and plan writes.
 """
 
+import sys
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 
@@ -12,30 +13,40 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType
-from nodewright.engine.node.config_changes import ConfigTarget, follow_config, is_of_unknown_config
+from nodewright.engine.node.config_changes import ConfigTarget, follow_config, is_of_unknown_config, with_fixed_config
+from nodewright.engine.node.cordon_needs import (
+    behind_drain,
+    comes_to_interrupt,
+    has_rebooted,
+    keeps_cordoned,
+    runs_under_cordon,
+)
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.health import follow_packages, holds_cordon
-from nodewright.engine.node.install_lane import next_stage, package_facts
 from nodewright.engine.node.interrupt_group import Group, form_groups
 from nodewright.engine.node.job_views import NodeJobs
 from nodewright.engine.node.never_served import may_be_new
-from nodewright.engine.node.owed import follow_interrupts, needs_cordon, owed_interrupts
+from nodewright.engine.node.owed import follow_interrupts, next_stage, owed_interrupts
 from nodewright.engine.node.progress import PackageFacts, Progress
+from nodewright.engine.node.reboot_requests import is_orphaned
 from nodewright.engine.node.reboots import follow_reboots
 from nodewright.engine.node.recording import Ended, Recorded, record
 from nodewright.engine.node.reruns import follow_reruns
 from nodewright.engine.node.stage_warnings import StageWarning, find_stage_warnings
-from nodewright.engine.node.uninstall_lane import follow_cancels, follow_uninstalls, uninstall_facts
+from nodewright.engine.node.startable import packages_of, startable_of
+from nodewright.engine.node.uninstall_lane import follow_cancels, follow_uninstalls
+from nodewright.engine.node.unproven import barred, half_done, is_being_removed, is_unproven
 from nodewright.engine.node.unresponsive import find_unresponsive, is_ready, is_silent
 from nodewright.engine.node.version_changes import follow_versions, forget_unbegun
 from nodewright.model import node_state, pick
-from nodewright.model.health import NodeHealth, Phase
+from nodewright.model.health import NodeHealth, Phase, health_of
 from nodewright.model.node_plan import JobCreate
-from nodewright.model.node_state import Entry, Malformed, NodeState, Stage, State
+from nodewright.model.node_state import Entry, Malformed, NodeState, State
 from nodewright.model.objects import Node, Taint
 from nodewright.model.pick import Pick
-from nodewright.model.reason import Code, Reason
+from nodewright.model.reason import Reason
+from nodewright.model.wait import wait_of
 from nodewright.workloads.claims import package_label
 
 NO_CONFIGS: Mapping[str, ConfigTarget] = {}
@@ -84,7 +95,7 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     failed: bool
     outcome: Outcome | None
     last_status: str
-    preference: tuple[int, bool, str]
+    preference: tuple[tuple[bool, int, int], bool, str]
     """The sort key for selecting nodes for a batch (ROL-13a)."""
     begun: bool
     """The NodeWright has an entry, a Job or a cordon on the node, or the node state cannot be read."""
@@ -122,13 +133,26 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     The batch does not wait for such a node (ROL-20a).
     """
     unavailable: bool = False
-    """The node is unschedulable or not Ready, so it counts against the budget if it has failed (SAF-1)."""
+    """The node cannot serve, so it counts against the budget if it is unproven or has failed (GUA-1)."""
     unverified_reboot: bool = False
     """The NodeWright has rebooted the node, and `post-interrupt` has not succeeded yet (SAF-1)."""
     may_be_new: bool = False
     health: NodeHealth | None = None
     awaits_health: bool = False
     """Every package is complete, but the node is not: it is verifying, soaking or has failed a check (HLT-3)."""
+    unproven: bool = False
+    """A stage has begun, and the node has not completed since (GUA-1)."""
+    barred: Reason | None = None
+    """Why no stage may start: the node is being removed, or has lost a selected label."""
+    asks_to_cordon: bool = False
+    """The node is schedulable and its next step is a cordon, which needs an admission in the same reconcile (GUA-2)."""
+    awaits_reboot: bool = False
+    """The host may still reboot for a Job that is gone (SAF-5)."""
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether a taint, a lost label or the node's removal keeps stages from starting."""
+        return bool(self.untolerated) or self.barred is not None
 
     @property
     def involved(self) -> bool:
@@ -154,15 +178,19 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
 _RANK: Mapping[str, int] = {"waiting": 0, "blocked": 2, "erroring": 3}
 
 
-def _preference(node: Node, last_status: str, *, was_deferred: bool = False) -> tuple[int, bool, str]:
+def _preference(scope: Scope, node: Node, last_status: str) -> tuple[tuple[bool, int, int], bool, str]:
     """Return the sort key that decides which nodes are selected first for a batch (ROL-13a).
 
-    Nodes that were deferred because of protected pods come first (WRK-4). The other nodes are ordered by their last
-    status: first `waiting`, then any status not named here, then `blocked`, then `erroring`. Within each group, Ready
-    nodes come first.
+    Nodes that cannot soak come last (GUA-4). Nodes that have waited longest for a window come first (GUA-6), then nodes
+    that were deferred (WRK-4) or are soaking an earlier revision. The others are ordered by their last status: first
+    `waiting`, then any status not named here, then `blocked`, then `erroring`. Ready nodes come first in each group.
     """
-    rank = _RANK.get(last_status, 1)
-    return (-1 if was_deferred and rank <= 1 else rank, not is_ready(node), node.metadata.name)
+    rank, health = _RANK.get(last_status, 1), scope.spec.health
+    if rank <= 1 and (scope.keys.hold_start in node.metadata.annotations or _was_soaking(scope, node)):
+        rank = -1
+    cannot_soak = health is not None and health.soak_seconds > 0 and node.spec.unschedulable
+    queued = wait_of(scope.name, node).generation or sys.maxsize
+    return ((cannot_soak, queued, rank), not is_ready(node), node.metadata.name)
 
 
 def evaluate(
@@ -181,7 +209,9 @@ def evaluate(
     """
     annotations = node.metadata.annotations
     before, malformed = _state_of(scope, node, last)
-    views = follow_reboots(scope.settings, node, before, views)
+    own_pick = pick.pick_of(scope.name, node)
+    request = None if own_pick is None else own_pick.reboot
+    views = follow_reboots(scope.settings, node, before, views, overdue=request is not None and request.overdue)
     at_work = [view for view in views.own if not view.job.finished]
     unfinished = bool(at_work)
     ignored = node.metadata.labels.get(keys.IGNORE_LABEL) == "true"
@@ -193,19 +223,32 @@ def evaluate(
         entries = unsent = _followed(scope, entries, views)
         if configs and entries:
             entries = follow_config(scope, entries, configs, ignored=ignored)
-        packages, group = form_groups(scope, _packages(scope, node, entries, views, held), views, node.metadata.name)
-    own_pick = pick.parse(annotations.get(scope.keys.pick))
+            views = views if scope.spec.health is None else with_fixed_config(entries, views, configs)
+        packages, group = form_groups(scope, packages_of(scope, node, entries, views, held), views, node.metadata.name)
     own_cordon = annotations.get(scope.keys.cordon) == "true"
     left = [package for package in packages if package.progress not in _THROUGH]
-    complete, progress = malformed is None and not left, [package.progress for package in left]
+    awaits_reboot = bool(scope.settings.reboot_confirm_timeout) and is_orphaned(request, node, views.interrupts)
+    complete, progress = malformed is None and not left and not awaits_reboot, [package.progress for package in left]
     untolerated = _untolerated(scope, node, own_pick, (*before.values(), *entries.values()))
     # A Job whose package left the spec counts as running until it is gone (JOB-12). A failing Job does not (JOB-6).
     running = any(view.evidence.verdict is Verdict.RUNNING for view in at_work)
     moving = running or bool(views.abandoned) or Progress.RUNNING in progress or Progress.WAITING in progress
-    startable = _startable(packages, group, serial=scope.spec.serial, moving=moving)
+    startable = startable_of(packages, group, serial=scope.spec.serial, moving=moving)
+    if awaits_reboot and not (group is not None and group.interrupt.type is InterruptType.REBOOT):
+        moving, startable = True, ()
     failed = Progress.FAILED in progress
     under_way = [package for package in left if package.begun]
     last_status = annotations.get(scope.keys.status, "")
+    begun = bool(entries) or bool(views.own) or own_cordon or malformed is not None or awaits_reboot
+    health = follow_packages(scope, node, own_pick, done=complete, begun=begun)
+    is_open = own_pick is not None and not own_pick.over
+    unproven = is_unproven(own_pick, health, half_done=is_open and bool(half_done(scope, before.values())))
+    bar = barred(scope, node, unproven=unproven)
+    blocked = bool(untolerated) or bar is not None
+    if is_open and left and not blocked and _was_soaking(scope, node):
+        own_pick = None  # it is back in service, so its new work is admitted like any other node's (GUA-2)
+    cordon_begun = any(runs_under_cordon(scope, p) for p in under_way)
+    cannot_serve = node.spec.unschedulable or not is_ready(node) or (blocked and unproven)
     facts = NodeFacts(
         name=node.metadata.name,
         label=last.label if last is not None else keys.label_value(node.metadata.name),
@@ -229,31 +272,35 @@ def evaluate(
         outcome=_outcome(
             complete=complete and not own_cordon and not running,
             ignored=ignored,
-            shut=malformed is not None or bool(untolerated),
-            holds_slot=unfinished or (malformed is not None and own_cordon),
+            shut=malformed is not None or blocked,
+            holds_slot=unfinished or awaits_reboot or (malformed is not None and own_cordon),
             moves=moving or bool(startable) or (complete and own_cordon),
             failed=failed,
         ),
         last_status=last_status,
-        preference=_preference(node, last_status, was_deferred=scope.keys.hold_start in annotations),
-        begun=bool(entries) or bool(views.own) or own_cordon or malformed is not None,
+        preference=_preference(scope, node, last_status),
+        begun=begun,
         configured=any(e.config or e.config_keys or is_of_unknown_config(e) for e in before.values()),
         with_config=tuple([e.name for e in unsent.values() if e.config or is_of_unknown_config(e)]),
         stage_warnings=warnings_of(node, views),
         group=group,
-        cordon_needed=unfinished or any(_needs_cordon(scope, p) for p in under_way),
-        cordon_begun=any(_runs_under_cordon(scope, p) for p in under_way),
-        cordon_ahead_of_interrupt=any(_comes_to_interrupt(scope, p) for p in under_way),
-        cordon_ahead=any(not p.begun and _needs_cordon(scope, p) for p in left),
-        unavailable=_counts_failures(scope) and not ignored and (node.spec.unschedulable or not is_ready(node)),
-        unverified_reboot=any(_has_rebooted(scope, p, entries) for p in left),
+        cordon_needed=unfinished or awaits_reboot or any(keeps_cordoned(scope, p) for p in under_way),
+        cordon_begun=cordon_begun,
+        cordon_ahead_of_interrupt=any(comes_to_interrupt(scope, p) for p in under_way),
+        cordon_ahead=any(not p.begun and keeps_cordoned(scope, p) for p in left),
+        unavailable=scope.settings.failed_nodes_hold_budget and not ignored and cannot_serve,
+        unverified_reboot=any(has_rebooted(scope, p, entries) for p in left),
         may_be_new=may_be_new(node, scope.settings),
+        unproven=unproven,
+        barred=bar,
+        asks_to_cordon=not (node.spec.unschedulable or blocked or _is_being_interrupted(views))
+        and (cordon_begun or any(behind_drain(scope, p) for p in startable)),
+        awaits_reboot=awaits_reboot,
     )
     if facts.unavailable and facts.outcome is None and not complete and scope.is_batched and is_silent(node):
         # A failed node whose kubelet is down would hold its batch with work that cannot start (SAF-3).
         has_failed = own_pick is not None and own_pick.outcome == "erroring" and facts.begun
         facts = msgspec.structs.replace(facts, outcome=Outcome.ERRORING) if has_failed else facts
-    health = follow_packages(scope, node, own_pick, done=complete, begun=facts.begun)
     return facts if health is None else with_health(facts, health)
 
 
@@ -264,7 +311,13 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
     """
     keeps_cordon = facts.own_cordon and holds_cordon(health)
     if not (facts.complete or facts.awaits_health):
-        return msgspec.structs.replace(facts, health=health, cordon_needed=facts.cordon_needed or keeps_cordon)
+        outcome, needed = facts.outcome, facts.cordon_needed or keeps_cordon
+        if facts.is_blocked and facts.unproven and facts.is_member and not (facts.ignored or facts.unfinished):
+            if health.phase is Phase.FAILED:
+                outcome = Outcome.ERRORING
+            elif facts.unavailable and facts.pick and facts.pick.is_open and not is_being_removed(facts.node):
+                outcome = None  # its batch waits until the obstacle is gone or has failed the node (GUA-1)
+        return msgspec.structs.replace(facts, health=health, cordon_needed=needed, outcome=outcome)
     passed, failed = health.phase is Phase.PASSED, health.phase is Phase.FAILED
     return msgspec.structs.replace(
         facts,
@@ -275,7 +328,7 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
         outcome=_outcome(
             complete=passed and not facts.own_cordon and not facts.moving,
             ignored=facts.ignored,
-            shut=False,  # checks need no pod of ours, so no taint blocks them
+            shut=False,  # the checks decide about a blocked node
             holds_slot=facts.unfinished,
             moves=facts.moving or not failed,
             failed=failed,
@@ -283,22 +336,13 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
     )
 
 
-def _counts_failures(scope: Scope) -> bool:
-    return scope.settings.failed_nodes_hold_budget and not scope.deleting
+def _was_soaking(scope: Scope, node: Node) -> bool:
+    stored = health_of(scope.name, node)
+    return stored is not None and stored.phase is Phase.SOAKING
 
 
-def _has_rebooted(scope: Scope, package: PackageFacts, entries: NodeState) -> bool:
-    """Whether the package, in any of its versions, has rebooted the node and has not completed `post-interrupt`."""
-    interrupt = scope.spec.packages[package.name].interrupt
-    if interrupt is None or interrupt.type is not InterruptType.REBOOT:
-        return False
-    return any(entry.name == package.name and _awaits_post_interrupt(entry) for entry in entries.values())
-
-
-def _awaits_post_interrupt(entry: Entry) -> bool:
-    if entry.stage is Stage.POST_INTERRUPT:
-        return entry.state in (State.IN_PROGRESS, State.ERRORING)
-    return entry.at(Stage.INTERRUPT, State.COMPLETE)
+def _is_being_interrupted(views: NodeJobs) -> bool:
+    return any(not (view.job.finished or view.job.spec.suspend or view.terminating) for view in views.interrupts)
 
 
 def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:
@@ -315,33 +359,6 @@ def _state_of(scope: Scope, node: Node, last: NodeFacts | None) -> tuple[NodeSta
         return last.before, last.malformed
     parsed = node_state.parse(text)
     return ({}, parsed.message) if isinstance(parsed, Malformed) else (parsed, None)
-
-
-def _needs_cordon(scope: Scope, package: PackageFacts) -> bool:
-    if package.entry is None or package.stage is None:
-        return False
-    return package.progress is Progress.FAILED or needs_cordon(
-        package.entry, package.stage, scope.spec.packages[package.name]
-    )
-
-
-def _runs_under_cordon(scope: Scope, package: PackageFacts) -> bool:
-    """Whether a remaining stage of the package needs the cordon (INT-1). A failed package does not count."""
-    if package.progress is Progress.FAILED or package.entry is None or package.stage is None:
-        return False
-    if package.stage is Stage.UNINSTALL:
-        return scope.spec.packages[package.name].interrupt is not None
-    return needs_cordon(package.entry, package.stage, scope.spec.packages[package.name])
-
-
-def _comes_to_interrupt(scope: Scope, package: PackageFacts) -> bool:
-    """Whether the package has a pending interrupt that is not running yet."""
-    if package.entry is None or package.progress is Progress.FAILED:
-        return False
-    if package.progress is Progress.RUNNING and package.stage in (Stage.INTERRUPT, Stage.UNINSTALL_INTERRUPT):
-        return False
-    waits = package.stage in (Stage.UNINSTALL, Stage.UNINSTALL_INTERRUPT) and _runs_under_cordon(scope, package)
-    return waits or bool(owed_interrupts(package.entry, scope.spec.packages[package.name]))
 
 
 def _outcome(
@@ -395,55 +412,3 @@ def _followed(scope: Scope, entries: NodeState, views: NodeJobs) -> NodeState:
     entries = follow_interrupts(scope.spec.packages, entries)
     entries = follow_reruns(scope.spec.packages, entries)
     return follow_uninstalls(scope, entries, views) if entries else entries
-
-
-def _packages(
-    scope: Scope, node: Node, entries: NodeState, views: NodeJobs, held: Mapping[str, Reason]
-) -> tuple[PackageFacts, ...]:
-    done: dict[str, str] = {}
-    facts: list[PackageFacts] = []
-    leaving = scope.uninstalls
-    if not scope.deleting:  # a deletion releases every package that it does not uninstall (CHG-12)
-        leaving |= {entry.name for entry in entries.values() if entry.stage.is_uninstall}
-    for name in scope.order:
-        reason = scope.obstacles.of(name) or held.get(name)
-        entry = uninstall_facts(scope, name, entries, views, node=node.name, held=reason) if name in leaving else None
-        if entry is None and scope.deleting:
-            entry = PackageFacts(name, Progress.AWAY)  # no install stage starts during a deletion (CHG-11)
-        if entry is None:
-            entry = package_facts(scope, name, entries, views, node=node.name, done=done, held=reason)
-        if entry.progress is Progress.COMPLETE:
-            done[name] = scope.spec.packages[name].version
-        facts.append(entry)
-    return tuple(facts)
-
-
-def _startable(
-    packages: tuple[PackageFacts, ...], group: Group | None, *, serial: bool, moving: bool
-) -> tuple[PackageFacts, ...]:
-    """Return the packages whose next stage may start now (LIF-7).
-
-    Without `serial`, these are all packages that are ready to start. With `serial`, only one package runs at a time. A
-    package that has started then blocks the others, unless it has failed permanently, waits for a dependency, or waits
-    for a shared interrupt. `moving` means that some package is running or waiting for its old Job, even a package that
-    has left the spec.
-
-    While an interrupt is ready to start, no other stage starts, and the interrupt waits for running stages
-    to end (INT-11).
-    """
-    due = tuple(package for package in packages if package.progress is Progress.DUE)
-    if group is not None:
-        return tuple(package for package in due if package.name == group.winner and package.stage is group.stage)
-    if not serial:
-        return due
-    if moving:
-        return ()
-    begun = [package for package in packages if package.begun and _has_to_end_first(package)]
-    if begun:
-        return tuple(package for package in begun if package.progress is Progress.DUE)[:1]
-    return due[:1]
-
-
-def _has_to_end_first(package: PackageFacts) -> bool:
-    waits_for_another = package.reason is not None and package.reason.code is Code.DEPENDENCY
-    return package.progress is Progress.DUE or (package.progress is Progress.HELD and not waits_for_another)

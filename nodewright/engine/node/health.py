@@ -5,6 +5,7 @@ from collections.abc import Iterable
 import msgspec
 
 from nodewright.api import keys
+from nodewright.api.health import Check, Health
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.model.health import Failure, NodeHealth, Phase, health_of
 from nodewright.model.objects import Job, Node
@@ -53,3 +54,30 @@ def with_reboots(state: NodeHealth, node: Node, jobs: Iterable[Job]) -> NodeHeal
     )
     last = max(ordered, default="")
     return msgspec.structs.replace(state, rebooted=last) if last > state.rebooted else state
+
+
+def expected_checks(health: Health, node: Node) -> list[str]:
+    """Return the names of the checks that apply because of the node's present labels or resources."""
+    return [each.name for each in health.checks if _fits(each, node)]
+
+
+def applies(check: Check, node: Node, state: NodeHealth, pick: Pick | None) -> bool:
+    """Whether the check runs on the node: it fits the node now, or did before the change (GUA-4)."""
+    if check.name in state.expected or _fits(check, node):
+        return True
+    if check.node_selector is not None:
+        return False
+    is_new = pick is not None and pick.new
+    return check.allocatable is None or is_new or state.baseline.get(check.allocatable, "0") != "0"
+
+
+def is_unconfirmed(pick: Pick | None, node: Node) -> bool:
+    """Whether the node was asked to reboot and still has the same boot ID (GUA-4)."""
+    return pick is not None and pick.unconfirmed == node.status.node_info.boot_id != ""
+
+
+def _fits(check: Check, node: Node) -> bool:
+    if check.node_selector is not None:
+        return check.node_selector.matches(node.metadata.labels)
+    # A kubelet keeps listing the resource of a device plugin that is down, with an amount of 0.
+    return check.allocatable in node.status.capacity or check.allocatable in node.status.allocatable

@@ -11,7 +11,7 @@ from nodewright.engine.node.config_changes import is_of_other_config
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict, last_failure
 from nodewright.engine.node.job_views import JobView, NodeJobs, Reboot
-from nodewright.engine.node.owed import owed_interrupts
+from nodewright.engine.node.owed import is_through, next_stage, owed_interrupts
 from nodewright.engine.node.package_order import unmet_dependency
 from nodewright.engine.node.progress import PackageFacts, Progress, name_taken, retry_at, waits_for_old
 from nodewright.engine.node.recording import failed_for_good, speaks_for
@@ -64,6 +64,8 @@ def package_facts(
     # A configuration change holds only entries at config or later; apply continues (CHG-2).
     if held is not None and held.stage == Stage.CONFIG and stage in (Stage.APPLY, Stage.UPGRADE):
         held = None
+    if held is not None and held.code is Code.CONFIG_HELD and stage is Stage.POST_INTERRUPT and scope.spec.health:
+        held = None  # the host has been interrupted, and the next configuration may not lead to this stage (GUA-3)
     job_name = scope.job_name(package, name, stage, node)
     view = jobs.named(job_name)
     if view is not None:
@@ -130,7 +132,7 @@ def with_interrupt(name: str, entry: Entry, view: JobView) -> PackageFacts:
         release = f"you rerun the package that owns Job {view.name}, or delete that Job"
         if stage.is_uninstall:
             release = f"you delete Job {view.name} to retry the interrupt"
-        reason = Reason(Code.STAGE_FAILED, text, release, stage=stage.value)
+        reason = Reason(Code.STAGE_FAILED, text, release, stage=stage.value, job=view.name)
         return PackageFacts(name, Progress.FAILED, entry, stage, reason=reason, begun=True, view=view)
     reason = waits_for_old(f"the interrupt of package {name}")
     return PackageFacts(name, Progress.WAITING, entry, stage, reason=reason, begun=True)
@@ -144,30 +146,6 @@ def is_complete(entry: Entry, package: Package) -> bool:
 def _lacks_config(entry: Entry, package: Package) -> bool:
     """Whether the entry missed a configuration change because the node was ignored at the time (CHG-2)."""
     return bool(entry.config_keys) and is_of_other_config(entry, config_digest(package.config_map))
-
-
-def is_through(entry: Entry, package: Package) -> bool:
-    """Whether the package has finished its last stage and has no pending interrupt.
-
-    Unlike `is_complete`, this does not check whether the configuration is up to date.
-    """
-    if entry.stage.is_uninstall or entry.stage is Stage.INTERRUPT or entry.state is not State.COMPLETE:
-        return False
-    return next_stage(entry) is None and not owed_interrupts(entry, package)
-
-
-def next_stage(entry: Entry) -> Stage | None:
-    """Return the entry's current stage if it is unfinished, otherwise the stage that follows (LIF-9).
-
-    Return None if nothing is left to run, or if only an interrupt could follow.
-    """
-    if entry.stage is Stage.INTERRUPT:
-        return Stage.POST_INTERRUPT
-    if entry.state is not State.COMPLETE:
-        return entry.stage
-    if entry.stage is Stage.APPLY and entry.upgrade_pending:
-        return Stage.UPGRADE
-    return Stage.CONFIG if entry.stage in (Stage.APPLY, Stage.UPGRADE) else None
 
 
 def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: bool) -> PackageFacts:
@@ -189,7 +167,7 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
     speaks = entry.stage is stage and speaks_for(view, entry)
     if view.terminating or not speaks or not view.matches:
         return facts(Progress.WAITING, waits_for_old(f"{stage} of package {name}"))
-    if view.reboot is Reboot.AWAITED:
+    if view.reboot is Reboot.AWAITED or view.host_down:
         text = f"the reboot of package {name} has begun; waiting for the node to come back"
         return facts(Progress.RUNNING, Reason(Code.AWAITING_REBOOT, text, "the node is Ready with a new boot ID"))
     if view.reboot is Reboot.TIMED_OUT:
@@ -202,7 +180,10 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
         release = f"you rerun the package, change it, or delete Job {view.name}"
         if stage.is_uninstall:  # without its entry the package would count as uninstalled (INT-15a)
             release = f"you delete Job {view.name} to retry the uninstall. A rerun would abandon the uninstall"
-        return facts(Progress.FAILED, Reason(Code.STAGE_FAILED, text, release, stage=stage.value))
+        reason = Reason(
+            Code.STAGE_FAILED, text, release, stage=stage.value, job=view.name, rerun=not stage.is_uninstall
+        )
+        return facts(Progress.FAILED, reason)
     if view.evidence.verdict is Verdict.RUNNING:
         return facts(Progress.RUNNING, Reason(Code.RUNNING, f"package {name} is running {stage}{_again(view)}"))
     if view.evidence.verdict is Verdict.UNPROVEN:

@@ -1,6 +1,6 @@
 """Describes each Job on a node: which NodeWright owns it, which stage it runs, and its result (CON-13 to CON-15)."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from operator import is_
 
@@ -38,6 +38,8 @@ class JobView(msgspec.Struct, frozen=True, gc=False):
     pods: tuple[Pod, ...] = ()
     reboot: Reboot | None = None
     """The state of an unconfirmed reboot. `follow_reboots` sets it, and changes the conditions of `job` to match."""
+    host_down: bool = False
+    """The reboot Job is unfinished, and the host has begun to shut down. The Job succeeds after the boot."""
 
     @property
     def name(self) -> str:
@@ -73,6 +75,17 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
     def named(self, name: str) -> JobView | None:
         """Return the NodeWright's Job with that name, or None."""
         return self.names.get(name)
+
+    def replacing(self, views: Iterable[JobView]) -> "NodeJobs":
+        """Return the Jobs with these views in place of those of the same names."""
+        if not (changed := {view.name: view for view in views}):
+            return self
+        return msgspec.structs.replace(
+            self,
+            own=tuple(changed.get(view.name, view) for view in self.own),
+            interrupts=tuple(changed.get(view.name, view) for view in self.interrupts),
+            names={**self.names, **changed},
+        )
 
     def interrupt_of(self, entry: Entry) -> JobView | None:
         """Return the interrupt Job that was started for this entry, or None.

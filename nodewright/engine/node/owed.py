@@ -115,3 +115,27 @@ def needs_cordon(entry: Entry, stage: Stage, package: Package) -> bool:
     if stage in (Stage.POST_INTERRUPT, Stage.INTERRUPT, Stage.UNINSTALL, Stage.UNINSTALL_INTERRUPT):
         return True
     return runs_drained(entry, stage, package) or bool(owed_interrupts(entry, package))
+
+
+def is_through(entry: Entry, package: Package) -> bool:
+    """Whether the package has finished its last stage and has no pending interrupt.
+
+    Unlike `is_complete`, this does not check whether the configuration is up to date.
+    """
+    if entry.stage.is_uninstall or entry.stage is Stage.INTERRUPT or entry.state is not State.COMPLETE:
+        return False
+    return next_stage(entry) is None and not owed_interrupts(entry, package)
+
+
+def next_stage(entry: Entry) -> Stage | None:
+    """Return the entry's current stage if it is unfinished, otherwise the stage that follows (LIF-9).
+
+    Return None if nothing is left to run, or if only an interrupt could follow.
+    """
+    if entry.stage is Stage.INTERRUPT:
+        return Stage.POST_INTERRUPT
+    if entry.state is not State.COMPLETE:
+        return entry.stage
+    if entry.stage is Stage.APPLY and entry.upgrade_pending:
+        return Stage.UPGRADE
+    return Stage.CONFIG if entry.stage in (Stage.APPLY, Stage.UPGRADE) else None

@@ -1,14 +1,16 @@
 """Decides when a reboot has finished: the Node is Ready, and its boot ID has changed (SAF-5).
 
-The success of the reboot Job is not enough, since the Job succeeds as soon as the host begins to shut down.
+The success of the reboot Job is not enough, since the Job can succeed as soon as the host begins to shut down.
 `follow_reboots` corrects the state of each reboot Job to match what the Node reports, without reading the clock. When a
 deadline passes, the operator annotates the Job (`reboot_deadline`), so the outcome survives an operator restart.
 """
 
+import math
+
 import msgspec
 
 from nodewright.api import keys
-from nodewright.engine.node.evidence import Verdict
+from nodewright.engine.node.evidence import Verdict, has_begun
 from nodewright.engine.node.job_views import JobView, NodeJobs, Reboot
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.recording import speaks_for
@@ -17,22 +19,17 @@ from nodewright.model.objects import Condition, Job, Node
 from nodewright.model.snapshot import PlanSettings
 
 
-def follow_reboots(settings: PlanSettings, node: Node, entries: NodeState, jobs: NodeJobs) -> NodeJobs:
+def follow_reboots(
+    settings: PlanSettings, node: Node, entries: NodeState, jobs: NodeJobs, *, overdue: bool = False
+) -> NodeJobs:
     """Return the Jobs, with each reboot Job's state adjusted to whether the node has really come back.
 
-    `entries` is the node state that is stored on the Node.
+    `entries` is the node state that is stored on the Node. `overdue` says that the operator saw the node down
+    after its Job had failed, which the node's own clock may not show.
     """
     if not settings.reboot_confirm_timeout or not jobs.interrupts:
         return jobs
-    changed = {view.name: after for view in jobs.interrupts if (after := _follow(node, entries, view)) is not view}
-    if not changed:
-        return jobs
-    return msgspec.structs.replace(
-        jobs,
-        own=tuple(changed.get(view.name, view) for view in jobs.own),
-        interrupts=tuple(changed.get(view.name, view) for view in jobs.interrupts),
-        names={**jobs.names, **changed},
-    )
+    return jobs.replacing(_follow(node, entries, view, overdue=overdue) for view in jobs.interrupts)
 
 
 def may_be_rebooting(job: Job) -> bool:
@@ -45,7 +42,9 @@ def is_rebooting(job: Job, node: Node, settings: PlanSettings) -> bool:
     return bool(settings.reboot_confirm_timeout) and may_be_rebooting(job) and back_since(job, node) is None
 
 
-def reboot_deadline(settings: PlanSettings, node: Node, view: JobView) -> tuple[float, str] | None:
+def reboot_deadline(
+    settings: PlanSettings, node: Node, view: JobView, now: float = math.inf
+) -> tuple[float, str] | None:
     """Return when to stop waiting for a rebooting node, and the annotation to set on the Job at that time.
 
     Return None if there is no deadline.
@@ -57,12 +56,12 @@ def reboot_deadline(settings: PlanSettings, node: Node, view: JobView) -> tuple[
         started = seconds(job.status.start_time or job.metadata.creation_timestamp)
         deadlines.append((started + job.spec.active_deadline_seconds, keys.REBOOT_TIMED_OUT))
     if (ready := _ready_since(node)) is not None:
-        since = max(ready, seconds(job.status.completion_time))
+        since = max(ready if ready <= now else 0.0, seconds(job.status.completion_time))  # its clock may be ahead
         deadlines.append((since + settings.reboot_confirm_timeout, keys.REBOOT_NOT_CONFIRMED))
     return min(deadlines, default=None)
 
 
-def _follow(node: Node, entries: NodeState, view: JobView) -> JobView:
+def _follow(node: Node, entries: NodeState, view: JobView, *, overdue: bool) -> JobView:
     job = view.job
     if not job.metadata.annotations.get(keys.BOOT_ID):
         return view
@@ -71,8 +70,11 @@ def _follow(node: Node, entries: NodeState, view: JobView) -> JobView:
     if failed is not None and failed.reason == "DeadlineExceeded":
         # The host went down before its kubelet could report the Job's success, and stayed down past the deadline.
         deadline = seconds((job.condition("FailureTarget") or failed).last_transition_time)
-        is_late = back is not None and back >= deadline
+        is_late = back is not None and (overdue or back >= deadline)
         return _shown_as(view, Verdict.COMPLETE, None, Condition("Complete", "True")) if is_late else view
+    if view.evidence.verdict is Verdict.RUNNING and _is_going_down(node, view):
+        # The copy of the Job keeps `view_jobs` from reusing this view, which depends on the Node.
+        return msgspec.structs.replace(view, job=msgspec.structs.replace(job), host_down=True)
     is_open = any(speaks_for(view, entry) and entry.state is not State.COMPLETE for entry in entries.values())
     if view.evidence.verdict is not Verdict.COMPLETE or back is not None or not is_open:
         return view
@@ -81,6 +83,12 @@ def _follow(node: Node, entries: NodeState, view: JobView) -> JobView:
     if keys.REBOOT_TIMED_OUT in job.metadata.annotations:
         return _shown_as(view, Verdict.FAILED, Reboot.TIMED_OUT, Condition("FailureTarget", "True", "DeadlineExceeded"))
     return _shown_as(view, Verdict.RUNNING, Reboot.AWAITED)
+
+
+def _is_going_down(node: Node, view: JobView) -> bool:
+    """Whether the host has been asked to reboot, or is down. A real host rarely lets the Job succeed before that."""
+    is_asked = any(has_begun(pod, interrupt=True) for pod in view.pods) and not view.evidence.failing
+    return not view.job.spec.suspend and (is_asked or _ready_since(node) is None)
 
 
 def _shown_as(view: JobView, verdict: Verdict, reboot: Reboot | None, *conditions: Condition) -> JobView:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import msgspec
 
 from nodewright.api.nodewright import Package
-from nodewright.engine.node.install_lane import is_through
+from nodewright.engine.node.owed import is_through
 from nodewright.model.node_state import NodeState
 
 

@@ -174,5 +174,6 @@ def restarted(entry: Entry, stage: Stage, package: Package, *, run: str, generat
         upgrade_pending=entry.upgrade_pending and stage is Stage.APPLY,
         generation=generation if goes_on_with_other_data else entry.generation or generation,
         before_uninstall=None,
+        before_config=None,
         config=config,
     )

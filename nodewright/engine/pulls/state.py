@@ -7,7 +7,7 @@ from typing import Final
 from controller_runtime.backoff import Doubling
 from nodewright.api import keys
 from nodewright.engine.node.cr_scope import Scope
-from nodewright.engine.node.evidence import by_owner, waiting
+from nodewright.engine.node.evidence import by_owner, is_refusal, waiting
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.model import pull
@@ -142,6 +142,9 @@ def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) 
     if job.condition("Complete") is not None:
         each.result = PullResult(images, rfc3339(now))
         return
+    if rejected := next(filter(is_refusal, pods), None):  # a full node has room for the stage after its drain (GUA-6)
+        each.result = PullResult(images, rfc3339(now), message=f"skipped: {rejected.status.reason}")
+        return
     failure = _failure(each, job, pods)
     if not failure:
         is_started = any(pod.status.start_time is not None for pod in pods) or job.status.succeeded
@@ -152,7 +155,8 @@ def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) 
             return
         cause = "no kubelet acknowledged its pod" if pods else "its Job has no pod; check quotas and admission webhooks"
         failure = f"the pull on {each.node.name} " + (f"took over {limit:.0f} s" if is_started else f"failed: {cause}")
-    each.result = PullResult(images, rfc3339(now), each.failures + 1, shorten(failure))
+    since = rfc3339(now) if each.stored is None else each.stored.since or each.stored.time
+    each.result = PullResult(images, rfc3339(now), each.failures + 1, shorten(failure), since)
 
 
 def _failure(each: Pull, job: Job, pods: Sequence[Pod]) -> str:

@@ -16,11 +16,13 @@ from typing import Protocol
 import msgspec
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.rollout.batch_size import WITHOUT_STRATEGY, BatchState, batch_size, evaluate
+from nodewright.engine.rollout.batch_result import evaluated, size_of
+from nodewright.engine.rollout.batch_size import BatchState
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohort
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
+from nodewright.engine.rollout.membership import Membership
 from nodewright.engine.rollout.out_of_service import budget_used_up
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick, after
 from nodewright.model.reason import NEXT_PASS, Code, Reason
@@ -48,6 +50,7 @@ class Round:
     rolling: bool = False
     """The NodeWright has `pacing: Rolling` (WRK-1)."""
     admission: "Admitting | None" = None
+    revision: str = ""
 
     def rolls(self, compartment: Compartment) -> bool:
         """Whether the compartment starts another node as soon as one finishes, without waiting for the batch."""
@@ -73,6 +76,8 @@ class Result:
     state: BatchState
     under_way: int
     urgent: bool
+    admitted: Sequence[str] = ()
+    """The nodes that join, resume, or are admitted again."""
 
 
 class Admitting(Protocol):
@@ -123,11 +128,11 @@ def begin(
         state = replace(state, should_stop=False)  # not set by the operator; it would stop forever (LIF-1)
     current = CurrentBatch(compartment.name, common.rollout, state.current_batch)
     members = sort_members(cohorts, current)
-    size = _size(compartment, state, cohorts, current, population)
+    size = size_of(compartment, state, cohorts, current, population)
     is_open = common.frozen or (
         common.rolls(compartment) and bool(members.candidates or members.resuming or members.busy)
     )
-    fresh = None if is_open else _evaluate(compartment, state, members, size=size, population=population)
+    fresh = None if is_open else evaluated(compartment, state, members, size=size, population=population)
     batch = Batch(
         compartment, common, members, fresh or state, size, turns=turns, refused=refused, evaluated=fresh is not None
     )
@@ -211,6 +216,15 @@ class Batch:
         for node in self.among(cohorts, self._common.new):
             if node.pick is not None and not self._common.frozen:
                 self.decisions[node.name] = Decision(Role.ACTIVE, msgspec.structs.replace(node.pick, new=True))
+        for cohort in cohorts:
+            for name, node in cohort.nodes.items() if cohort.traits.membership is Membership.READMITTING else ():
+                self._continue(node, self.decisions.get(name, _ACTIVE).pick or node.pick)
+
+    def _continue(self, node: NodeFacts, pick: Pick | None) -> None:
+        """Decide about a node that holds a slot. One that is in service is admitted again before its cordon (GUA-2)."""
+        reason = self._turns.get(node.name) or (self._gate if node.asks_to_cordon else None)
+        role = Role.ACTIVE if reason is None else Role.FINISHING
+        self.decisions[node.name] = Decision(role, pick, reason, admitted=reason is None and node.asks_to_cordon)
 
     def take_in(self, node: NodeFacts) -> None:
         """Add a node that is already in progress, but was not selected for a batch of this rollout.
@@ -219,13 +233,13 @@ class Batch:
         """
         if self._common.frozen:
             # A new order number must wait until its rollout is stored. A node that has one continues with it.
-            self.decisions[node.name] = (
-                Decision(Role.FINISHING, None, _RECORDING) if node.pick is None or node.pick.over else _ACTIVE
-            )
+            if node.pick is None or node.pick.over:
+                self.decisions[node.name] = Decision(Role.FINISHING, None, _RECORDING)
+            else:
+                self._continue(node, None)
             return
         pick = self._new_pick(node) if node.pick is None or node.pick.over else self._moved(node.pick)
-        reason = self._turns.get(node.name)
-        self.decisions[node.name] = Decision(Role.ACTIVE if reason is None else Role.FINISHING, pick, reason)
+        self._continue(node, pick)
 
     def go_on(self, node: NodeFacts, ending: int) -> None:
         """Resume a node that had failed or was blocked and can now continue, even in a stopped compartment (ROL-10a).
@@ -244,7 +258,10 @@ class Batch:
             pick = msgspec.structs.replace(node.pick, outcome="blocked") if node.pick and node.set_aside else None
             self.decisions[node.name] = Decision(Role.FINISHING if node.unfinished else Role.WAITING, pick, reason)
             return
-        self.decisions[node.name] = Decision(Role.ACTIVE, self._moved(node.pick))
+        moved = self._moved(node.pick)
+        if node.pick.outcome == "erroring" and node.unproven:
+            moved = msgspec.structs.replace(moved, retry=self._repeats(node))
+        self.decisions[node.name] = Decision(Role.ACTIVE, moved, admitted=True)
         self.out_of_service.pop(node.name, None)
         self.slots += 1
 
@@ -274,12 +291,13 @@ class Batch:
 
     def join(self, node: NodeFacts) -> None:
         """Add one candidate to the batch."""
-        self.picks[node.name] = Decision(Role.ACTIVE, self._new_pick(node))
+        self.picks[node.name] = Decision(Role.ACTIVE, self._new_pick(node), admitted=True)
         self.out_of_service.pop(node.name, None)
         self.slots += 1
 
     def finish(self) -> Result:
         """Record why each remaining node waits, and return the `Result`. Call this after the batch has been filled."""
+        self._pass_soaking_nodes()
         members, turns = self.members, self._turns
         closed = self.shut or self._full() or self._used_up()
         waits = _LATER if closed is None else Decision(Role.WAITING, None, closed)
@@ -290,7 +308,17 @@ class Batch:
                 self.go_on(node, members.ending)
         for node in members.idle:
             self.decisions[node.name] = Decision(Role.WAITING, None, turns.get(node.name) or _not_now(node) or closed)
-        return Result(self.decisions, self.shared, self.picked, self.state, self.slots - self._left, self._evaluated)
+        admitted = [name for name, each in self.decisions.items() if each.admitted]
+        under_way = self.slots - self._left
+        return Result(self.decisions, self.shared, self.picked, self.state, under_way, self._evaluated, admitted)
+
+    def _pass_soaking_nodes(self) -> None:
+        """Let new nodes use the slots of soaking nodes, so that the cluster can grow (GUA-6)."""
+        if not self.members.soaking or self._gate is not None or self.state.should_stop or self._compartment.unlimited:
+            return
+        for node in self.among(self.members.candidates, self._common.new - self.picks.keys()):
+            if self._full(-self.members.soaking) is None:
+                self.join(node)
 
     @property
     def waits_only_for_its_nodes(self) -> bool:
@@ -402,7 +430,14 @@ class Batch:
     def _new_pick(self, node: NodeFacts) -> Pick:
         self.picked.append(node.name)
         common, name = self._common, self._compartment.name
-        return Pick(common.rollout, self._raised(), name, _NO_NUMBER, common.time, new=node.name in common.new)
+        is_rerun = node.pick is not None and node.pick.rollout == common.rollout and self._repeats(node)
+        return Pick(
+            common.rollout, self._raised(), name, _NO_NUMBER, common.time, new=node.name in common.new, retry=is_rerun
+        )
+
+    def _repeats(self, node: NodeFacts) -> bool:
+        """Whether the node has already run the current revision."""
+        return node.health is not None and node.health.revision == self._common.revision
 
     def _moved(self, pick: Pick) -> Pick:
         return msgspec.structs.replace(
@@ -412,6 +447,7 @@ class Batch:
             compartment=self._compartment.name,
             outcome="",
             completed=False,
+            retry=pick.retry and pick.rollout == self._common.rollout,
         )
 
     def _raised(self) -> int:
@@ -444,53 +480,10 @@ class Batch:
         where = "" if name == DEFAULT_COMPARTMENT else f" in compartment {name}"
         if self._common.rolls(self._compartment):
             text = f"waiting for a free slot in the budget of {self._size}{where}"
-            return Reason(Code.BATCH_FULL, text, "a node in progress finishes")
+            return Reason(Code.BATCH_FULL, text, "a node in progress finishes", compartment=name)
         # The text omits the batch's nodes, or each finished one would replan all waiting nodes. `explain` names them.
         text = f"waiting for the current batch{where} to finish (size {self._size})"
-        return Reason(Code.BATCH_FULL, text, "every node in the batch has finished")
-
-
-def _size(
-    compartment: Compartment, state: BatchState, cohorts: Sequence[Cohort], current: CurrentBatch, population: int
-) -> int:
-    """Return the size of the current batch, or of the next batch if the current one has finished (ROL-7, ROL-8).
-
-    The size is recomputed from the result of the last finished batch and from the outcomes of the nodes outside the
-    current batch. It cannot be read from the status, because a batch may be recorded on its nodes before the status
-    shows it (LIF-2).
-    """
-    if compartment.strategy is None:
-        return population if compartment.unlimited else compartment.ceiling
-    processed = sum(
-        len(cohort.nodes)
-        for cohort in cohorts
-        if cohort.traits.outcome in (Outcome.COMPLETE, Outcome.ERRORING)
-        and (state.evaluated or cohort.traits.pick is None or not current.has(cohort.traits.pick))
-    )
-    return batch_size(compartment.strategy, state, processed=processed, total=population)
-
-
-def _evaluate(
-    compartment: Compartment, state: BatchState, members: Members, *, size: int, population: int
-) -> BatchState | None:
-    """Decide whether a finished batch succeeded or failed, and return the new batch state (ROL-11).
-
-    Return None if that was already decided, if a node of the batch is in progress, or if a node's result is
-    not stored yet.
-    """
-    if compartment.unlimited:
-        return None  # nothing is batched (ROL-5)
-    if state.evaluated or members.slots or members.undecided or not members.succeeded + members.failed:
-        return None
-    return evaluate(
-        compartment.strategy or WITHOUT_STRATEGY,
-        state,
-        succeeded=members.succeeded,
-        failed=members.failed,
-        size=size,
-        processed=members.complete + members.erroring,
-        total=population,
-    )
+        return Reason(Code.BATCH_FULL, text, "every node in the batch has finished", compartment=name)
 
 
 def _definite(node: NodeFacts, common: Round, compartment: str, batch: int) -> Decision:

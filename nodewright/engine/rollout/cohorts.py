@@ -15,6 +15,7 @@ import msgspec
 from nodewright.api.deployment_policy import DeploymentPolicySpec
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import Progress
+from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.engine.rollout.out_of_service import is_out_of_service
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code
@@ -36,7 +37,7 @@ class Traits(msgspec.Struct, frozen=True):
     involved: bool
     set_aside: bool
     at_work: bool
-    """The node has an unfinished Job, or the NodeWright has cordoned it."""
+    """`involved`, `set_aside` and `at_work` are inputs of `membership`, which decides."""
     may_start: bool
     busy: bool
     """Writes to the node from a previous reconcile are still in progress."""
@@ -45,6 +46,9 @@ class Traits(msgspec.Struct, frozen=True):
     out_of_service: bool = False
     may_be_new: bool = False
     """The node has work left and may be new. Only the list of its pods can confirm that it is new (SAF-3a)."""
+    membership: Membership = Membership.NONE
+    is_canary: bool = True
+    """False if the node passed its checks, or would pass them, under another's cordon (GUA-4)."""
 
 
 class Cohort(msgspec.Struct, frozen=True, eq=False):
@@ -146,13 +150,23 @@ def _traits(node: NodeFacts, policy: DeploymentPolicySpec | None, busy: Mapping[
         may_start=_may_start(node),
         busy=node.name in busy,
         coming=_unnumbered(busy.get(node.name)),
+        membership=membership_of(node),
+        is_canary=_is_canary(node),
         out_of_service=is_out_of_service(node),
         may_be_new=node.may_be_new and node.outcome is None and not (node.is_member and node.pick and node.pick.new),
     )
 
 
+def _is_canary(node: NodeFacts) -> bool:
+    if node.complete:
+        return node.health is None or not node.health.cordoned
+    return node.own_cordon or not node.node.spec.unschedulable
+
+
 def _unnumbered(pick: Pick | None) -> Pick | None:
-    return None if pick is None else msgspec.structs.replace(pick, order=0, time="", claim=None)
+    if pick is None:
+        return None
+    return msgspec.structs.replace(pick, order=0, time="", claim=None, reboot=None, blocked_since="", unconfirmed="")
 
 
 def _may_start(node: NodeFacts) -> bool:
@@ -160,7 +174,7 @@ def _may_start(node: NodeFacts) -> bool:
         node.outcome is None
         and (bool(node.startable) or _starts_in_a_moment(node))
         and not node.ignored
-        and not node.untolerated
+        and not node.is_blocked
         and node.malformed is None
     )
 

@@ -195,6 +195,6 @@ def _belongs_to_its_pick(node: Traits, pick: Pick, state: BatchState, rollout: i
         return False  # the pick is void (ROL-13)
     if pick.outcome == "blocked" or (node.outcome is Outcome.BLOCKED and not node.busy):
         return False  # it counts in no batch, so it would wait forever for an evaluation
-    if not (pick.over or pick.outcome or (node.outcome is not None and not node.busy)):
+    if pick.is_open and (node.busy or node.outcome is None):
         return True
     return pick.rollout == rollout and pick.batch == state.current_batch and not state.evaluated

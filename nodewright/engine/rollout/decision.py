@@ -35,6 +35,8 @@ class Decision(msgspec.Struct, frozen=True, gc=False):
 
     Its `Pick` is removed too, unless `pick` is set.
     """
+    admitted: bool = False
+    """The budget and every constraint have allowed the node in this reconcile, so it may be cordoned (GUA-2)."""
 
 
 def busy_decision(pick: Pick | None) -> Decision:
@@ -42,8 +44,7 @@ def busy_decision(pick: Pick | None) -> Decision:
 
     `pick` is the `Pick` that the node will have once the writes are stored.
     """
-    working = pick is not None and not pick.over and not pick.outcome
-    return Decision(Role.BUSY if working else Role.FINISHING, pick)
+    return Decision(Role.BUSY if pick is not None and pick.is_open else Role.FINISHING, pick)
 
 
 def definite_decision(node: NodeFacts, pick: Pick) -> Decision:

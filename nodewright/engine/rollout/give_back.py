@@ -15,7 +15,8 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.decisions import Decided
-from nodewright.model.reason import Code, Reason
+from nodewright.engine.rollout.membership import Membership
+from nodewright.model.reason import INDEFINITE, Code, Reason
 
 _LEAVES: Final = Reason(
     Code.EVALUATION, "the node is leaving its batch and must be selected again", "the node's Jobs have ended"
@@ -36,6 +37,14 @@ def with_returns(
     This also handles the nodes that began to leave or pause in a previous reconcile.
     """
     marked = (each for each in cohorts if (pick := each.traits.pick) and (pick.returned or pick.parked))
+    denied = {
+        name: reason
+        for cohort in cohorts
+        if cohort.traits.membership is Membership.READMITTING
+        for name in cohort.nodes
+        if (reason := decided.decisions[name].reason) is not None and reason.code in INDEFINITE
+    }
+    give_back = {**denied, **give_back}
     changed = {}
     for name in {*give_back, *parked}.union(*(each.nodes for each in marked)):
         node, decision = facts[name], decided.decisions[name]
@@ -55,6 +64,10 @@ def with_returns(
 
 def _given_back(node: NodeFacts, decision: Decision, reason: Reason) -> Decision:
     pick = decision.pick or node.pick
+    if pick is not None and not node.unfinished and node.cordon_begun and pick.changed:
+        # It is half changed, so it keeps its order and resumes before other nodes start.
+        stopped = structs.replace(pick, outcome=pick.outcome or "blocked", returned=False, parked=False, claim=None)
+        return Decision(Role.WAITING, stopped, reason, gives_back=True)
     if pick is None or not node.unfinished:
         return Decision(Role.WAITING, None, reason, gives_back=True)
     return Decision(

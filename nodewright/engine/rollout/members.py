@@ -1,6 +1,6 @@
 """Classifies a compartment's nodes by their role in its batch (ROL-10, ROL-13).
 
-A node's role follows from its `Pick` annotation. The module `batch` makes its decisions from the result.
+A node's role follows from its `Membership`. The module `batch` makes its decisions from the result.
 """
 
 from collections.abc import Iterable
@@ -8,7 +8,8 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.rollout.cohorts import Cohort, Traits
+from nodewright.engine.rollout.cohorts import Cohort
+from nodewright.engine.rollout.membership import Membership
 from nodewright.model.pick import Pick
 
 
@@ -56,6 +57,7 @@ class Members:
     ending: int = 0
     releasing: int = 0
     """The number of nodes whose final write is in progress. Until it is stored, they may still be cordoned."""
+    soaking: int = 0
 
 
 def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
@@ -63,73 +65,66 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
 
     Count a node with writes in progress by the `Pick` that those writes will store.
     """
-    members = Members()
+    members, cohorts = Members(), list(cohorts)
+    needs_canary = has_canary_left(cohorts)
     for cohort in cohorts:
         traits, pick, count = cohort.traits, cohort.traits.pick, len(cohort.nodes)
         members.complete += count * (traits.outcome is Outcome.COMPLETE)
         members.erroring += count * (traits.outcome is Outcome.ERRORING)
-        working = members.slots + len(members.under_way) + len(members.adopted)
-        if traits.busy:
-            _sort_busy(members, cohort, batch)
-        elif pick is None or pick.over:
-            members.succeeded += count * (pick is not None and batch.has(pick))
-            _sort_unpicked(members, cohort)
-        elif not traits.involved:
-            _sort_unpicked(members, cohort)  # the pick is void (ROL-13)
-        else:
-            _sort_picked(members, cohort, pick, batch)
-        if traits.out_of_service and working == members.slots + len(members.under_way) + len(members.adopted):
-            members.out_of_service |= cohort.nodes
+        if pick is not None and pick.over and batch.has(pick) and not traits.busy:
+            members.succeeded += count * (
+                traits.is_canary or traits.outcome is not Outcome.COMPLETE or not needs_canary
+            )
+        (_sort_busy if traits.busy else _sort)(members, cohort, batch)
     members.resuming.sort(key=lambda node: (node.name not in members.out_of_service, node.name))
     members.adopted.sort(key=attrgetter("name"))
-    members.slots += sum(len(cohort.nodes) for cohort in members.under_way) + len(members.adopted)
     return members
+
+
+def has_canary_left(cohorts: Iterable[Cohort]) -> bool:
+    """Whether a schedulable node is waiting to start. Nodes under another's cordon then count in no batch (GUA-4)."""
+    return any(each.traits.is_canary and each.traits.may_start for each in cohorts)
 
 
 def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     """Add nodes that have writes in progress to `members`. Their outcome counts only once the writes are stored."""
-    pick, nodes = cohort.traits.coming, cohort.nodes.values()
+    traits, pick, nodes = cohort.traits, cohort.traits.coming, cohort.nodes.values()
     members.busy += nodes
-    if pick is not None and not pick.over and not pick.outcome:
+    if pick is not None and pick.is_open:
         members.slots += len(nodes)
-    elif not cohort.traits.out_of_service and _holds_place(cohort.traits):
+    elif traits.out_of_service:
+        members.out_of_service |= cohort.nodes
+    elif traits.membership.keeps_batch_open:
         members.releasing += len(nodes)
-    if pick is None:
-        return
-    if batch.has(pick) or (pick.compartment == batch.compartment and pick.batch > batch.number):
+    if pick is not None and (batch.has(pick) or (pick.compartment == batch.compartment and pick.batch > batch.number)):
         members.undecided += len(nodes)
 
 
-def _holds_place(traits: Traits) -> bool:
-    """Whether the node's stored `Pick` shows that the node is in progress."""
-    pick = traits.pick
-    return pick is not None and not (pick.over or pick.outcome) and traits.involved
-
-
-def _sort_picked(members: Members, cohort: Cohort, pick: Pick, batch: CurrentBatch) -> None:
-    traits, nodes = cohort.traits, cohort.nodes.values()
-    is_open = pick.outcome == "" and not traits.set_aside  # do not wait for a node that cannot be written
-    if batch.has(pick):
+def _sort(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
+    traits, pick, nodes = cohort.traits, cohort.traits.pick, cohort.nodes.values()
+    state = traits.membership
+    if pick is not None and not pick.over and batch.has(pick) and state not in (Membership.NONE, Membership.DONE):
         members.failed += len(nodes) * (pick.outcome == "erroring")
-        members.undecided += len(nodes) * is_open
-    if traits.outcome is not None:
-        members.definite += nodes
-        members.ending += len(nodes) * (is_open and not traits.out_of_service)
-    elif pick.outcome or traits.set_aside:
-        members.resuming += nodes
-    elif pick.rollout != batch.rollout or pick.compartment != batch.compartment:
-        members.adopted += nodes  # from an earlier rollout or a removed compartment
-    else:
-        members.under_way.append(cohort)
-
-
-def _sort_unpicked(members: Members, cohort: Cohort) -> None:
-    traits, nodes = cohort.traits, cohort.nodes.values()
-    if traits.outcome is Outcome.COMPLETE:
-        members.done.append(cohort)
-    elif traits.outcome is None and traits.at_work:
-        members.adopted += nodes
-    elif traits.may_start:
-        members.candidates.append(cohort)
-    else:
-        members.idle += nodes
+        members.undecided += len(nodes) * state.keeps_batch_open
+    if state.holds_slot:
+        members.slots += len(nodes)
+        members.soaking += len(nodes) * (state is Membership.SOAKING)
+        if pick is None or pick.over or pick.rollout != batch.rollout or pick.compartment != batch.compartment:
+            members.adopted += nodes
+        else:
+            members.under_way.append(cohort)
+        return
+    if traits.out_of_service:
+        members.out_of_service |= cohort.nodes
+    match state:
+        case Membership.ENDING | Membership.STOPPED:
+            members.definite += nodes
+            members.ending += len(nodes) * (state.keeps_batch_open and not traits.out_of_service)
+        case Membership.RESUMING:
+            members.resuming += nodes
+        case Membership.DONE:
+            members.done.append(cohort)
+        case _ if traits.may_start:
+            members.candidates.append(cohort)
+        case _:
+            members.idle += nodes

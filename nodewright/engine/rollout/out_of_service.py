@@ -1,11 +1,14 @@
-"""Failed nodes that cannot run workloads keep counting against the budget (SAF-1 to SAF-3)."""
+"""Unproven and failed nodes that cannot run workloads keep counting against the budget (GUA-1, SAF-2, SAF-3)."""
 
 from collections.abc import Collection
 
 from nodewright.api import keys
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.model.pick import DEFAULT_COMPARTMENT
+from nodewright.engine.node.progress import seconds
+from nodewright.model.health import Phase
+from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick
 from nodewright.model.reason import Code, Reason
+from nodewright.model.snapshot import PlanSettings
 
 _NAMES_SHOWN = 10
 
@@ -21,12 +24,18 @@ def has_failed(node: NodeFacts) -> bool:
 
 
 def is_out_of_service(node: NodeFacts) -> bool:
-    """Whether the node is cordoned or not Ready after a failure, so that it keeps counting against the budget.
+    """Whether the node cannot serve after this NodeWright changed or failed to drain it, whatever the cause.
 
-    This also covers a node that stays unavailable after a reboot, before `post-interrupt` has succeeded. Such a node
-    has not failed, but if it did not count, a package that breaks the network would take down one node after another.
+    Only completion, the ignore label and `health accept` release such a node.
     """
-    return node.unavailable and not node.complete and (has_failed(node) or node.unverified_reboot)
+    is_accepted = node.is_member and node.health is not None and node.health.phase is Phase.PASSED
+    is_released = node.complete or is_accepted
+    return node.unavailable and not is_released and (node.unproven or node.unverified_reboot or has_failed(node))
+
+
+def blocks_until(pick: Pick | None, settings: PlanSettings) -> float:
+    """Return when a blocked node that uses up the budget stalls the rollout. Start-up taints are gone by then."""
+    return seconds(pick.blocked_since if pick is not None else "") + (settings.stage_timeout or 3600.0)
 
 
 def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
@@ -41,5 +50,5 @@ def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts])
         f"the budget of {ceiling}{where} is used up by {'nodes that are' if len(names) > 1 else 'a node that is'} "
         f"out of service ({named})",
         f"an out-of-service node completes (after a rerun or a fixed version), is labelled {keys.IGNORE_LABEL}=true, "
-        "is no longer selected, or is deleted",
+        "is excluded by an edit of nodeSelectors, or is deleted",
     )

@@ -8,19 +8,28 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Final
 
+from msgspec.structs import replace
+
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec, Sequencing
+from nodewright.api.status import Status
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.install_lane import is_complete
+from nodewright.engine.node.unproven import is_retained
 from nodewright.model import node_state, pick
 from nodewright.model.health import Phase, health_of
 from nodewright.model.node_state import Malformed, State
 from nodewright.model.objects import Job, Node
-from nodewright.model.reason import Code, Reason
+from nodewright.model.reason import INDEFINITE, Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
+from nodewright.model.wait import wait_of
 
 ON_ALL_NODES: Final = "on all its nodes"
 """The end of the reason's text when all nodes wait for a predecessor that has `sequencing: all`."""
+
+
+YIELDING: Final = INDEFINITE | {Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE}
+"""A NodeWright that waits for one of these reasons lets later NodeWrights finish on nodes that they have cordoned."""
 
 
 def is_disabled(cr: CR) -> bool:
@@ -162,6 +171,10 @@ class Turn:
     @cached_property
     def barrier(self) -> Reason | None:
         """The reason why all nodes must wait, if a predecessor with `sequencing: all` is incomplete. Otherwise None."""
+        return None if self._first_barrier is None else _reason(self._first_barrier)
+
+    @cached_property
+    def _first_barrier(self) -> CR | None:
         barriers = [
             (cr, spec) for cr, spec in self._predecessors if spec.sequencing is Sequencing.ALL and not is_deleting(cr)
         ]
@@ -171,8 +184,8 @@ class Turn:
         asked, held = self._kept.asked, self._kept.held
         unsure = [n for n in self._snapshot.nodes if (name := n.metadata.name) in held or asked.get(name) is not n]
         for cr, spec in barriers:
-            if not all(self._complete(cr, spec, node) for node in unsure if selects(spec, node)):
-                return _reason(cr)
+            if not all(self._complete(cr, spec, node) for node in unsure if _covers(cr, spec, node)):
+                return cr
         return None
 
     def on(self, nodes: Mapping[str, NodeFacts]) -> dict[str, Reason]:
@@ -184,10 +197,27 @@ class Turn:
             node = asked[name] = nodes[name].node
             held.pop(name, None)
             for cr, spec in self._predecessors:
-                if selects(spec, node) and not _past(cr, spec, node, self._complete, self._snapshot.objects.jobs_on):
-                    held[name] = _reason(cr, name)
+                if self._is_pending(cr, spec, node):
+                    held[name] = _reason_on(cr, nodes[name])
                     break
         return {name: reason for name, reason in held.items() if name in nodes}
+
+    def yields(self, node: Node) -> bool:
+        """Whether the node waits behind a predecessor that a policy, a halt, an approval or a hook holds (GUA-6)."""
+        pending = [cr for cr, spec in self._predecessors if self._is_pending(cr, spec, node)]
+        if any(is_paused(cr) or _works_on(cr, node) for cr in pending):
+            return False
+        if pending and wait_of(pending[0].name, node).yields:
+            return True
+        first = self._first_barrier
+        if first is None or is_paused(first) or (pending and sort_key(pending[0]) <= sort_key(first)):
+            return False
+        conditions = first.published.get("conditions")
+        shown = [each for each in conditions if isinstance(each, Mapping)] if isinstance(conditions, list) else []
+        return any(each.get("status") == "True" and str(each.get("reason")) in YIELDING for each in shown)
+
+    def _is_pending(self, cr: CR, spec: NodeWrightSpec, node: Node) -> bool:
+        return _covers(cr, spec, node) and not _past(cr, spec, node, self._complete, self._snapshot.objects.jobs_on)
 
 
 def _predecessors(snapshot: Snapshot) -> list[tuple[CR, NodeWrightSpec]]:
@@ -221,6 +251,19 @@ def has_to_uninstall(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
         and (entry.may_be_installed or entry.stage.is_uninstall)
         for entry in state.values()
     )
+
+
+def _covers(cr: CR, spec: NodeWrightSpec, node: Node) -> bool:
+    return selects(spec, node) or is_retained(cr.name, spec, node)
+
+
+def _works_on(cr: CR, node: Node) -> bool:
+    return node.metadata.annotations.get(keys.status_key(cr.name)) == Status.IN_PROGRESS
+
+
+def _reason_on(predecessor: CR, node: NodeFacts) -> Reason:
+    reason = _reason(predecessor, node.name)
+    return replace(reason, nodewright=predecessor.name) if _works_on(predecessor, node.node) else reason
 
 
 def _reason(predecessor: CR, node: str = "") -> Reason:

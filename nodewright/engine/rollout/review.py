@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.rollout.membership import membership_of
 from nodewright.model.health import Failure
 from nodewright.model.health_record import FailedNode, HealthRecord
 from nodewright.model.node_plan import ConfigMapWrite
@@ -30,11 +31,10 @@ def is_present(uid: str, failed: FailedNode, facts: Mapping[str, NodeFacts]) -> 
 def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
     """Whether the node must wait if the rollout is halted or needs an approval.
 
-    False for a failed node, which may still be retried (HLT-8).
+    False for a failed node, which may still be retried (HLT-8), and for a node that this NodeWright has cordoned.
     """
     if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
         return False
-    pick = node.pick
-    if pick is None or not node.is_member:
-        return not (node.unfinished or node.own_cordon)
-    return not pick.new and (pick.returned or (bool(pick.outcome) and not (node.own_cordon or node.unfinished)))
+    is_new = node.is_member and node.pick is not None and node.pick.new
+    is_cordoned = node.own_cordon and node.node.spec.unschedulable
+    return not (is_new or is_cordoned or membership_of(node).may_continue)

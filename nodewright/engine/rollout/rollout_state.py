@@ -44,12 +44,13 @@ def read_rollout(
     resets: bool,
     given: Mapping[int, int],
     leaving: Sequence[Pick] = (),
+    superseded: bool = False,
 ) -> Rollout:
     """Read the rollout from the status and from each node's `Pick`, including a `Pick` that is being written.
 
     `resets` is true if the batch state must be reset when `packageList` changes or the rollout completes. See
     `Snapshot` for `given`. `leaving` has the `Pick` of each deselected node, so that its rollout number and order
-    number are not reused.
+    number are not reused. `superseded` counts like a change of `packageList`.
     """
     number = _number(published.get("rollout"))
     picks = [(p, cohort) for cohort in cohorts if (p := cohort.traits.coming or cohort.traits.pick) is not None]
@@ -65,7 +66,7 @@ def read_rollout(
     ]
     current = [cohort.highest_order for p, cohort in picks if p.rollout == number]
     gone = [after(p.order) for p in leaving if p.rollout == number]
-    pending = number < 1 or (resets and published.get("packageList") != package_list)
+    pending = number < 1 or (resets and (superseded or published.get("packageList") != package_list))
     offset = _number(published.get("nodeOrderOffset"))
     stay = after(max(live, default=-1))
     statuses = published.get("compartmentStatuses")

@@ -3,15 +3,13 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from nodewright.api.keys import IGNORE_LABEL
 from nodewright.api.status import Status
-from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.facts import Outcome
+from nodewright.engine.node.health import is_unconfirmed
 from nodewright.engine.node.job_views import described
 from nodewright.engine.node.progress import Progress
-from nodewright.engine.node.unresponsive import WAY_OUT, stalls_at
-from nodewright.engine.rollout.out_of_service import has_failed
+from nodewright.engine.node.unresponsive import WAY_OUT
 from nodewright.engine.status.conditions import (
     NAMES_SHOWN,
     Wanted,
@@ -20,14 +18,13 @@ from nodewright.engine.status.conditions import (
     names_or_count,
 )
 from nodewright.engine.status.drain_conditions import drain_conditions
-from nodewright.engine.status.hold_conditions import hold_conditions, stalled_by_hold
+from nodewright.engine.status.hold_conditions import hold_conditions
 from nodewright.engine.status.pass_result import CompartmentResult, PassResult, buckets
+from nodewright.engine.status.stalled import stalled_condition
 from nodewright.engine.status.uninstall_conditions import uninstall_conditions
-from nodewright.model.node_state import Stage, State
-from nodewright.model.outcome import Mode, NodeOutcome
+from nodewright.model.node_state import State
 from nodewright.model.reason import Code
 
-_UNINSTALLS = frozenset(stage.value for stage in Stage if stage.is_uninstall)
 _SKIPPED: Final = "marked for uninstall, but not installed on any node: "
 _READY_REASON = {
     Status.COMPLETE: "NodesConverged",
@@ -71,6 +68,9 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     malformed = [name for name, item in result.facts.items() if item.malformed is not None]
     if malformed:
         yield Wanted("NodeStateMalformed", f"node state is not readable on {first_names(malformed, 'node')}")
+    if unconfirmed := [name for name, item in result.facts.items() if is_unconfirmed(item.pick, item.node)]:
+        text = f"{first_names(unconfirmed, 'node')} did not reboot: the boot ID is unchanged"
+        yield Wanted("RebootNotConfirmed", f"{text}; reboot the host, or rerun the package with --stage interrupt")
     images = sorted({t.text for t in result.stage_warnings if t.code is Code.IMAGE_PULL})
     if images:
         yield Wanted("ImagePullFailed", "; ".join(images[:NAMES_SHOWN]))
@@ -97,7 +97,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
         return
     # A stopped compartment whose nodes have all completed blocks nothing.
     holding = [c for c in stopped if any(node.outcome is not Outcome.COMPLETE for node in c.facts)]
-    stalled = _stalled(result, malformed=malformed, stopped="; ".join(_stopped(c, result) for c in holding))
+    stalled = stalled_condition(result, malformed=malformed, stopped="; ".join(_stopped(c, result) for c in holding))
     if stalled is not None:
         yield stalled
 
@@ -231,157 +231,3 @@ def _stopped(part: CompartmentResult, result: PassResult) -> str:
     when = "after" if state.last_batch_failed or ended == 1 else "before"
     where = f"compartment {name} stopped {when} batch {ended}"
     return f"{where}: {first_names(failed, 'failed node')}" if failed else where
-
-
-def _stalled(result: PassResult, *, malformed: list[str], stopped: str) -> Wanted | None:
-    """Return `Stalled` if nothing will progress without user action (ROL-22a)."""
-    moving = any(_may_move(outcome) for outcome in result.outcomes.values())
-    if result.scope.obstacles.invalid:
-        return Wanted("Stalled", "; ".join(result.scope.obstacles.invalid), "InvalidSpec")
-    obstacle = result.policy_obstacle
-    if obstacle is not None:
-        text = f"{obstacle.text}; unblocks when {obstacle.release}"
-        if obstacle.code is Code.POLICY_MISSING:
-            return Wanted("Stalled", text, "DeploymentPolicyNotFound")
-        return Wanted("Stalled", text, "InvalidSpec")
-    if held := stalled_by_hold(result):
-        return held
-    if stopped:
-        return Wanted("Stalled", f"{stopped}; reset its batch state to continue", "RolloutStopped")
-    if result.mode is not Mode.RUN:
-        return None
-    if used_up := _budget_used_up(result):
-        return Wanted("Stalled", used_up, "StageFailed")
-    halted = _halted(result)
-    if moving and halted is None:
-        return None
-    failed = sorted(name for name, o in result.outcomes.items() if o.status is Status.ERRORING)
-    if failed:
-        return Wanted("Stalled", _failed(result, failed), "StageFailed")
-    if malformed:
-        return Wanted(
-            "Stalled",
-            f"repair or remove the nodeState annotation on {first_names(malformed, 'node')}",
-            "NodeStateMalformed",
-        )
-    if halted is not None:
-        return halted
-    return None if result.cr_status is Status.COMPLETE else _without_configmaps(result)
-
-
-def _budget_used_up(result: PassResult) -> str:
-    """Describe the failed nodes that have used up the budget, or return "" if there are none (SAF-3).
-
-    A node that is only tainted after its reboot does not stall the rollout, because start-up taints are removed
-    automatically.
-    """
-    if not result.outcomes.reasons[Code.BUDGET_USED_UP]:
-        return ""
-    failed = sorted(
-        name
-        for name, node in result.facts.items()
-        if node.unavailable and node.outcome is not None and has_failed(node)
-    )
-    if not failed:
-        return ""
-    reasons = {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
-    sentences = [
-        *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
-        *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
-        "the rollout continues when one of the failed nodes completes",
-        f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
-    ]
-    return ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
-
-
-def _without_configmaps(result: PassResult) -> Wanted | None:
-    """Return a `Stalled` condition if a ConfigMap cannot be written, otherwise None.
-
-    If one ConfigMap has another owner (CON-16, CON-16a) and the API server rejected a different one (CHG-5a), the
-    condition reports the first.
-    """
-    taken = _ways_out(result, Code.CONFIG_TAKEN)
-    if taken:
-        return Wanted("Stalled", taken, "ConfigMapTaken")
-    refused = _ways_out(result, Code.CONFIG_REFUSED)
-    return Wanted("Stalled", refused, "ConfigMapRefused") if refused else None
-
-
-def _ways_out(result: PassResult, code: Code) -> str:
-    found = {f"{r.text}; unblocks when {r.release}" for r in (*result.held.values(), *result.foreign) if r.code is code}
-    return "; ".join(sorted(found)[:NAMES_SHOWN])
-
-
-def _may_move(outcome: NodeOutcome) -> bool:
-    """Whether the node is in progress, or will start without user action. With a budget of zero it will not (ROL-5)."""
-    if outcome.status is Status.WAITING:
-        return outcome.reason is None or outcome.reason.code is not Code.BUDGET_ZERO
-    return outcome.status is Status.IN_PROGRESS
-
-
-def _failed(result: PassResult, names: list[str]) -> str:
-    """Describe the permanent failures on these nodes and their remedies."""
-    return "; ".join(f"{problem}; {remedy}" for problem, remedy in _failures(result, names))
-
-
-def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
-    """Return a description and a remedy for each kind of permanent failure on these nodes.
-
-    A node may have several: health checks, stages, uninstalls and a drain timeout (INT-9).
-    """
-    late = [name for name in names if name in result.drains and result.drains[name].phase is Phase.TIMED_OUT]
-    stages, uninstalls = dict[str, set[str]](), dict[str, set[str]]()
-    unhealthy = {name: node.health for name in names if (node := result.facts[name]).awaits_health and node.health}
-    for name in names:
-        for package in result.facts[name].packages:
-            if package.reason is not None and package.reason.code is Code.STAGE_FAILED:
-                failed = uninstalls if package.reason.stage in _UNINSTALLS else stages
-                failed.setdefault(name, set()).add(package.name)
-        if name not in late and name not in uninstalls and name not in unhealthy:
-            stages.setdefault(name, set())
-    texts = []
-    if unhealthy:
-        first = min(unhealthy)
-        where = first_names(list(unhealthy), "node")
-        problem = f"{where} failed the health checks ({first}: {unhealthy[first].failure_text})"
-        texts.append((problem, "apply a fix, or use kubectl nodewright health retry or accept"))
-    if stages:
-        where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
-        texts.append((f"stages{where}", "rerun the package, change it, or delete the failed Jobs"))
-    if uninstalls:
-        where = f"{_whose(uninstalls)} failed permanently on {first_names(list(uninstalls), 'node')}"
-        texts.append((f"uninstalls{where}", "delete the failed Jobs"))
-    if late:
-        where = first_names(late, "node")
-        texts.append((f"the drain exceeded drainConfig.timeout on {where}", "remove the pods, or reset the node"))
-    return texts
-
-
-def _whose(packages: Mapping[str, set[str]]) -> str:
-    names = sorted(set().union(*packages.values()))
-    return f" of {names_or_count(names, 'package')}" if names else ""
-
-
-def _halted(result: PassResult) -> Wanted | None:
-    """Return a `Stalled` condition if every node in progress is stuck, otherwise None.
-
-    If no node is in progress, the same test applies to the waiting nodes. A node is stuck if its kubelet has not
-    responded for the stage timeout (JOB-15b), or if the API server has rejected its writes for a minute.
-    """
-    settings, now = result.scope.settings, result.now
-    away = {t.node for t in result.stage_warnings if t.code is Code.UNRESPONSIVE and stalls_at(t, settings) <= now}
-    # A drain with a timeout ends by itself (INT-9).
-    away -= {name for name, drain in result.drains.items() if drain.phase is Phase.DRAINING and drain.start}
-    refused = {name: o.reason for name, o in result.outcomes.items() if o.stands_still and o.reason is not None}
-    under_way = {name for name, o in result.outcomes.items() if o.status is Status.IN_PROGRESS}
-    under_way = under_way or {name for name, o in result.outcomes.items() if o.status is Status.WAITING}
-    if not under_way <= away | refused.keys():
-        return None
-    nodes = first_names(sorted(away & under_way or refused), "node")
-    if away & under_way:
-        return Wanted("Stalled", f"{nodes}: {WAY_OUT}", "NodesUnresponsive")
-    if not refused:
-        return None
-    texts = "; ".join(sorted({reason.text for reason in refused.values()})[:NAMES_SHOWN])
-    ways_out = "; ".join(sorted({reason.release for reason in refused.values()}))
-    return Wanted("Stalled", f"{nodes}: {texts}; unblocks when {ways_out}", "WritesRefused")

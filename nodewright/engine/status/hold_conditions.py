@@ -6,6 +6,7 @@ from nodewright.api.status import Status
 from nodewright.engine.constraints.interface import HoldCondition
 from nodewright.engine.status.conditions import Wanted
 from nodewright.engine.status.pass_result import PassResult
+from nodewright.model.reason import Code
 
 
 def hold_conditions(result: PassResult) -> Iterator[Wanted]:
@@ -14,7 +15,9 @@ def hold_conditions(result: PassResult) -> Iterator[Wanted]:
     For `Waiting`, choose the condition whose reason applies to the most nodes. For other types, choose the first.
     """
     waiting = [each for each in result.holds if each.type == "Waiting" and _held(result, each)]
-    if waiting:
+    if approval := next((each for each in result.holds if each.reason == Code.APPROVAL_REQUIRED), None):
+        yield _wanted(approval)  # only a person can end this wait, so no other may hide it (GUA-7)
+    elif waiting:
         yield _wanted(max(waiting, key=lambda each: _held(result, each)))
     others = {each.type: each for each in reversed(result.holds) if each.type not in ("Waiting", "Stalled")}
     yield from map(_wanted, others.values())

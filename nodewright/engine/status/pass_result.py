@@ -17,7 +17,7 @@ from nodewright.engine.status.conditions import (
 )
 from nodewright.engine.status.drain_conditions import drain_lists
 from nodewright.engine.writes.config_updates import Change
-from nodewright.model.objects import WorkloadPod
+from nodewright.model.objects import Node, WorkloadPod
 from nodewright.model.outcome import Mode, NodeOutcomes
 from nodewright.model.reason import Reason
 from nodewright.model.snapshot import CR
@@ -79,6 +79,7 @@ class PassResult:
     """The configuration changes that this reconcile applies. `changes` has all pending changes (CHG-1)."""
     deletion: tuple[Wanted, ...] = ()
     """What a deletion waits for (CHG-12)."""
+    deleted_nodes: tuple[Node, ...] = ()
 
 
 def buckets(result: PassResult) -> dict[str, list[str]]:

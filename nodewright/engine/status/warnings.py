@@ -6,13 +6,14 @@ from nodewright.api.keys import URGENT_UNTIL
 from nodewright.api.status import Status
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.disruption.drain import Phase
-from nodewright.engine.disruption.gate import behind_drain
+from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.stage_warnings import StageWarning
 from nodewright.engine.status.conditions import condition_of, first_names
 from nodewright.engine.status.drain_conditions import HELD, held_nodes, is_held
 from nodewright.engine.status.pass_result import PassResult
 from nodewright.model.node_plan import Event, EventType
 from nodewright.model.outcome import Mode, NodeOutcome
+from nodewright.model.pick import pick_of
 from nodewright.model.reason import Code
 from nodewright.model.texts import shorten
 
@@ -60,6 +61,7 @@ def active_warnings(result: PassResult) -> dict[Key, Event]:
         **_changes(result),
         **_removed_compartments(result),
         **_urgent(result),
+        **_deleted_nodes(result),
     }
 
 
@@ -82,6 +84,18 @@ def stage_warning_events(stage_warnings: Iterable[StageWarning]) -> dict[Key, Ev
         )
         for t in stage_warnings
         if not t.silent
+    }
+
+
+def _deleted_nodes(result: PassResult) -> dict[Key, Event]:
+    """Return a Warning for each node that was deleted while it was unproven (GUA-1)."""
+    return {
+        ("NodeDeleted", node.name, node.metadata.uid): Event(
+            EventType.WARNING, "NodeDeleted", "Reconcile", f"node {node.name} was deleted before its change completed"
+        )
+        for node in result.deleted_nodes
+        if (pick := pick_of(result.cr.name, node)) is not None and pick.changed
+        if pick.time >= (result.cr.meta.creation_timestamp or "")
     }
 
 
@@ -132,6 +146,11 @@ def _changes(result: PassResult) -> dict[Key, Event]:
         keys = change.named
         if not change.open:
             note = f"the change to {keys} of package {name} is held: {change.waits}"
+            if result.scope.spec.health is None and result.mode is Mode.RUN:
+                note += (
+                    ". Until then the earlier configuration is still spreading; to stop it, raise the package's "
+                    f"version, set spec.health, or run: kubectl nodewright pause {result.cr.name}"
+                )
             active[("ConfigUpdateHeld", name, keys)] = Event(EventType.NORMAL, "ConfigUpdateHeld", "Reconcile", note)
     for change in result.landed:
         keys = change.named

@@ -10,7 +10,7 @@ from nodewright.engine.budgets.admission import Admission, Budgets
 from nodewright.engine.budgets.claims import claimed_from_here_on
 from nodewright.engine.budgets.ledger import Ledger
 from nodewright.engine.cache.nodes import NodeCache
-from nodewright.engine.constraints.interface import Holds, is_at_work
+from nodewright.engine.constraints.interface import Holds
 from nodewright.engine.disruption.new_nodes import NewNodes, find_new_nodes
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.batch import Round
@@ -19,9 +19,11 @@ from nodewright.engine.rollout.compartments import Layout, by_policy, policy_of,
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.decisions import Decided, decide_all, hold_all
 from nodewright.engine.rollout.give_back import with_returns
+from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.engine.rollout.rollout_state import Rollout, read_rollout
 from nodewright.engine.steps.evaluate import Nodes
 from nodewright.engine.writes.context import Context
+from nodewright.model.health_record import stored_record
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Reason
 from nodewright.model.times import rfc3339
@@ -84,7 +86,7 @@ class Batches:
         Nodes that resume their work come first (ROL-10a). The rest are sorted by `NodeFacts.preference` (ROL-13a).
         """
         picked = (self.nodes.facts[name] for name, each in self.form(holds).decisions.own.items() if is_picked(each))
-        starting = (node for node in picked if not is_at_work(node))
+        starting = (node for node in picked if not membership_of(node).may_continue)
         return sorted(starting, key=lambda node: (not node.is_member, node.preference))
 
 
@@ -112,6 +114,7 @@ def read_batches(
         resets=not context.scope.deleting and _resets_batches(spec, policy),
         given=snapshot.given,
         leaving=leaving,
+        superseded=_is_superseded(context),
     )
     layout = obstacle or (without_policy(spec, len(nodes.facts)) if policy is None else by_policy(policy, cohorts))
     new = NewNodes() if obstacle or context.scope.deleting else find_new_nodes(context.scope, cohorts, snapshot)
@@ -123,6 +126,7 @@ def read_batches(
         left=left or {},
         new=new.confirmed,
         rolling=spec.pacing is Pacing.ROLLING,
+        revision=context.revision,
     )
     ledger.refresh(snapshot.maintenance, (cr.name for cr in snapshot.crs), snapshot.nodes, snapshot.journal)
     budgets = None
@@ -136,6 +140,15 @@ def read_batches(
 def is_picked(decision: Decision) -> bool:
     """Whether the node joins a batch in this reconcile."""
     return decision.role is Role.ACTIVE and decision.pick is not None
+
+
+def _is_superseded(context: Context) -> bool:
+    """Whether the batches were counted for another revision, or for other images or environments (GUA-5)."""
+    if context.scope.spec.health is None:
+        return False
+    published, record = context.cr.published, stored_record(context.cr, context.snapshot.objects)
+    is_edited = record is not None and record.superseded == published.get("rollout")
+    return is_edited or (published.get("revision") or context.revision) != context.revision
 
 
 def _resets_batches(spec: NodeWrightSpec, policy: DeploymentPolicySpec | None) -> bool:
@@ -161,6 +174,6 @@ def _room_for_picks(cache: NodeCache, facts: Mapping[str, NodeFacts], busy: Mapp
 
 def _continues(facts: NodeFacts) -> bool:
     """Whether a node in progress needs a write now: to record a finished stage, start a stage, or be uncordoned."""
-    if not (facts.begun and (facts.is_member or facts.unfinished or facts.own_cordon)):
+    if membership_of(facts) in (Membership.NONE, Membership.DONE):
         return False
     return bool(facts.ended or facts.startable or (facts.complete and facts.own_cordon))

@@ -12,6 +12,7 @@ from nodewright.engine.node.boot_changes import NO_BOOTS, follow_boots
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config
 from nodewright.engine.node.facts import NodeFacts, evaluate
 from nodewright.engine.node.job_views import NO_VIEWS, view_jobs
+from nodewright.engine.node.unproven import is_retained
 from nodewright.engine.rollout.predecessors import has_to_uninstall, selects
 from nodewright.engine.rollout.rollout_state import last_rollout
 from nodewright.engine.writes.config_updates import config_targets, unwritable
@@ -67,7 +68,9 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
         cache.invalidate(
             name
             for name, facts in cache.selected.items()
-            if changes or follow_config(cache.scope, facts.unsent, configs, ignored=facts.ignored) is not facts.entries
+            if changes
+            or (facts.health is not None and facts.unproven)
+            or follow_config(cache.scope, facts.unsent, configs, ignored=facts.ignored) is not facts.entries
         )
     return _evaluate_stale(cache)
 
@@ -91,7 +94,8 @@ def _evaluate_stale(cache: NodeCache) -> bool:
     scope = cache.scope
     for record in cache.stale():
         node, last = record.node, record.facts
-        if not selects(scope.spec, node) and not (scope.deleting and has_to_uninstall(scope.name, scope.spec, node)):
+        stays = has_to_uninstall if scope.deleting else is_retained
+        if not selects(scope.spec, node) and not stays(scope.name, scope.spec, node):
             cache.unselect(record, carries=carries(scope.keys, node))
             continue
         if last is not None and last.node.metadata.uid != node.metadata.uid:

@@ -60,12 +60,16 @@ def pass_result(
     )
     if overall is Status.COMPLETE and configmaps.changes and context.mode is Mode.RUN:
         overall = Status.IN_PROGRESS  # a configuration change is still pending (CHG-1)
+    if overall is Status.COMPLETE and any(each.type == "RolloutStopped" for each in holds.conditions):
+        overall = Status.ERRORING  # the nodes that halted the rollout are gone (GUA-1)
     # A complete node that still has its cordon is in progress (ROL-10), so the rollout is not over.
     is_over = overall is Status.COMPLETE and _all_complete(facts)
     # Only picks that are stored or in flight use an order number (ROL-14).
     states = {name: result.state for name, result in decided.results.items()}
     number, next_order, package_list = before.number, before.next_order, scope.spec.package_list
+    revision = context.revision
     if obstacle is not None and before.number >= 1:
+        revision = str(context.cr.published.get("revision") or revision) if scope.spec.health else revision
         package_list = before.package_list  # batch state belongs to this list until it can be reset (ROL-15)
     elif before.pending or (is_over and before.resets and (before.in_use or not decided.at_start)):
         # Batch state is reset in the same write as the new packageList, or the completion (ROL-15).
@@ -89,7 +93,7 @@ def pass_result(
         rollout=number,
         next_order=next_order,
         package_list=package_list,
-        revision=context.revision,
+        revision=revision,
         held=configmaps.held,
         changes=configmaps.changes,
         landed=configmaps.landed,
@@ -97,6 +101,7 @@ def pass_result(
         holds=holds.conditions,
         drains={name: gate.drain for name, gate in nodes.gates.items() if gate.drain is not None},
         protected=protected_nodes(scope, facts, context.snapshot, nodes.gates),
+        deleted_nodes=tuple(context.snapshot.deleted_nodes.values()),
         boot_ids=nodes.boot_ids,
         stage_warnings=(*due, *(warning for warning in leaving if warning.due <= now)),
     )

@@ -20,7 +20,8 @@ from nodewright.engine.node.config_changes import (
 )
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.install_lane import is_through
+from nodewright.engine.node.owed import is_through
+from nodewright.engine.node.progress import Progress
 from nodewright.model.health import Phase
 from nodewright.model.health_record import stored_record
 from nodewright.model.node_state import Entry, Stage, State
@@ -257,6 +258,9 @@ def _waits_for(
                 continue
             if entry.state is State.ERRORING or (not value.ignored and _is_half_way(entry, changed, mounted)):
                 return ""
+    if scope.spec.health is not None and name not in scope.uninstalls:
+        running = sorted(node for node, value in facts.items() if _is_running(value, name))
+        return f"a stage of the package is running on {_named(running)}" if running else ""
     unfinished = sorted(node for node, value in facts.items() if not _is_done(scope, value, name, key))
     if not unfinished:
         return ""
@@ -267,6 +271,17 @@ def _waits_for(
             "remove the label, deselect the node, or delete the node"
         )
     return text
+
+
+def _is_running(node: NodeFacts, name: str) -> bool:
+    """Whether the package runs a stage on the node, or is about to run `post-interrupt`."""
+    return node.outcome is None and any(
+        each.progress is Progress.RUNNING
+        or (each.view is not None and not each.view.job.finished)
+        or (each.stage is Stage.POST_INTERRUPT and each.progress is Progress.DUE and not node.is_blocked)
+        for each in node.packages
+        if each.name == name
+    )
 
 
 def _is_half_way(entry: Entry, changed: Collection[str], mounted: str) -> bool:

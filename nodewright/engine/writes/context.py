@@ -1,14 +1,14 @@
 """The inputs that are common to the plans of all nodes in one reconcile."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from nodewright.api import keys
 from nodewright.engine.constraints import pause
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.rollout.predecessors import is_disabled, is_paused, suspends_jobs
-from nodewright.engine.rollout.revision import revision_of
+from nodewright.engine.rollout.revision import content_of, package_digests, revision_of
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Reason
 from nodewright.model.retries import REFUSED
@@ -30,6 +30,10 @@ class Context:
     old_configs: Collection[str]
     """The packages whose ConfigMap keeps its old data after this reconcile (CHG-1)."""
     revision: str
+    digests: Mapping[str, str] = field(default_factory=dict)
+    """Each package's part of the revision. Set only with `health`."""
+    content: str = ""
+    """The digest of images and environments. Set only with `approveAfter`."""
 
     @staticmethod
     def of(
@@ -42,9 +46,14 @@ class Context:
     ) -> "Context":
         """Build the context, taking the NodeWright's pause and disable annotations into account."""
         cr, mode = snapshot.cr, mode_of(snapshot.cr)
-        revision = revision_of(scope.spec, {name: _applied_config(scope, snapshot, name) for name in old_configs})
+        applied, health = {name: _applied_config(scope, snapshot, name) for name in old_configs}, scope.spec.health
+        revision = revision_of(scope.spec, applied)
+        digests = {} if health is None else package_digests(scope.spec, applied)
+        content = content_of(scope.spec) if health is not None and health.approve_after else ""
         hold = pause.reason_of(cr)
-        return Context(scope, cr, snapshot, mode, now, hold, suspends_jobs(cr), taints, old_configs, revision)
+        return Context(
+            scope, cr, snapshot, mode, now, hold, suspends_jobs(cr), taints, old_configs, revision, digests, content
+        )
 
 
 def _applied_config(scope: Scope, snapshot: Snapshot, package: str) -> Mapping[str, str]:

@@ -28,9 +28,9 @@ def drain_annotations(context: Context, facts: NodeFacts, gate: Gate, decision: 
     own, shown = context.scope.keys, facts.node.metadata.annotations
     if decision.gives_back:
         return {key: None for key in (own.drain_start, own.drain_blocked, own.drain_evicted) if key in shown}
-    works = decision.role is Role.ACTIVE and not facts.untolerated
+    works = decision.role is Role.ACTIVE and not facts.is_blocked
     drain = gate.drain
-    ran_out = drain is not None and drain.phase is Phase.TIMED_OUT and not facts.untolerated
+    ran_out = drain is not None and drain.phase is Phase.TIMED_OUT and not facts.is_blocked
     start = drain.start if drain is not None and context.mode is Mode.RUN and (works or ran_out) else None
     blocked = (
         msgspec.json.encode(drain.blocking[:_PODS_NAMED]).decode() if drain is not None and drain.blocking else None

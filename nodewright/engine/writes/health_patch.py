@@ -4,24 +4,34 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Health
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.health import is_unverified, with_reboots
+from nodewright.engine.node.health import applies, expected_checks, is_unverified, with_reboots
 from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
-from nodewright.model.health import NodeHealth, Phase, dump, health_of
+from nodewright.engine.writes.node_status import shut
+from nodewright.model.health import Boot, NodeHealth, Phase, dump, health_of
 from nodewright.model.node_plan import Event, EventType
+from nodewright.model.node_state import NodeState
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason
 from nodewright.model.times import LAST_TIME, rfc3339
 
 
-def health_annotation(context: Context, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
-    """Return the change to the node's `health_<cr>` annotation, or {} if the annotation is up to date."""
+def health_annotation(
+    context: Context, facts: NodeFacts, decision: Decision, entries: NodeState | None = None
+) -> dict[str, str | None]:
+    """Return the change to the node's `health_<cr>` annotation, or {}. `entries` is node state after the patch."""
     key, health = context.scope.keys.health, context.scope.spec.health
     stored = facts.node.metadata.annotations.get(key)
     state = facts.health
     if health is not None and not context.scope.deleting and _changes(context, facts, decision):
         state = _changing(context, health, facts)
+    if state is not None and state.phase is Phase.CHANGING:
+        begun = half_done(context.scope, (entries or facts.entries).values())
+        state = replace(state, packages=tuple(sorted(begun.union(state.packages))))
+        if decision.gives_back and not facts.unproven:
+            state = None  # it is unchanged, and its baseline may be out of date by its next turn
     if state is not None and state.phase in (Phase.CHANGING, Phase.VERIFYING):
         state = with_reboots(state, facts.node, (view.job for view in facts.jobs.interrupts))
     text = None if state is None else dump(state)
@@ -29,7 +39,7 @@ def health_annotation(context: Context, facts: NodeFacts, decision: Decision) ->
 
 
 def _changes(context: Context, facts: NodeFacts, decision: Decision) -> bool:
-    has_work = not facts.complete and not facts.awaits_health
+    has_work = not (facts.complete or facts.awaits_health or facts.is_blocked)
     return has_work and decision.role is Role.ACTIVE and context.mode is Mode.RUN
 
 
@@ -43,7 +53,14 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
     allocatable = facts.node.status.allocatable
     now = {check.allocatable: allocatable.get(check.allocatable, "0") for check in health.checks if check.allocatable}
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
-    return replace(state, unverified=is_unverified(facts.health, cordoned=facts.own_cordon))
+    continues = before.phase is Phase.CHANGING and before.revision == context.revision and facts.unproven
+    return replace(
+        state,
+        unverified=is_unverified(facts.health, cordoned=facts.own_cordon and facts.node.spec.unschedulable),
+        expected=tuple(sorted({*before.expected, *expected_checks(health, facts.node)})),
+        content=before.content if continues else context.content,
+        boot=before.boot or Boot(facts.node.status.node_info.boot_id),
+    )
 
 
 def without_claim(facts: NodeFacts, decision: Decision) -> Decision:
@@ -70,6 +87,8 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         return Reason(Code.HEALTH_FAILED, state.failure_text, release, seconds(state.since) or None, command=retry)
     command = f"kubectl describe node {facts.name}"
     code, phase = state.code, "soaking" if state.phase is Phase.SOAKING else "verifying health"
+    if facts.is_blocked:
+        return shut(context.scope, facts)
     if not state.since:
         text = f"{phase} is suspended while another NodeWright disrupts the node"
         return Reason(code, text, "that disruption ends, which restarts the health timers", command=command)
@@ -90,13 +109,23 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
 
 
 def health_events(context: Context, facts: NodeFacts) -> tuple[Event, ...]:
-    """Return Warning events if the node has just failed its health checks and the failure is not stored yet."""
-    state = facts.health
-    if state is None or state.phase is not Phase.FAILED or state == health_of(context.cr.name, facts.node):
+    """Return the Warning events of a node that has just failed, or that skips checks which have just begun."""
+    state, health = facts.health, context.scope.spec.health
+    if state is None or health is None or state.phase not in (Phase.FAILED, Phase.VERIFYING):
         return ()
-    note = f"{facts.name}: {state.failure_text}"
+    if (stored := health_of(context.cr.name, facts.node)) is not None and stored.phase is state.phase:
+        return ()
+    reason, notes = Code.HEALTH_FAILED.value, [state.failure_text]
+    if state.phase is Phase.VERIFYING:
+        skipped = (
+            c for c in health.checks if c.node_selector is None and not applies(c, facts.node, state, facts.pick)
+        )
+        reason = "HealthCheckSkipped"
+        notes = [f"health check {each.name} is skipped: the node has no {each.allocatable}" for each in skipped]
     return tuple(
-        Event(EventType.WARNING, Code.HEALTH_FAILED.value, "Reconcile", note, node=on) for on in (facts.name, None)
+        Event(EventType.WARNING, reason, "Reconcile", f"{facts.name}: {note}", node=on)
+        for note in notes
+        for on in (facts.name, None)
     )
 
 

@@ -18,6 +18,7 @@ from nodewright.engine.node.stage_warnings import needs_fresh_job, nudge_at
 from nodewright.engine.node.stale_jobs import backs_off, by_package_label, is_stale
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.permit import is_undrained
 from nodewright.engine.writes.stage_events import reboot_events
 from nodewright.model.node_plan import JobDelete, JobLogs, JobMark, JobNudge, JobSuspend, JobVerdict, NodePlan
 from nodewright.model.outcome import Mode
@@ -56,6 +57,8 @@ def job_deletes(
     others = _comes_first(context, facts, decision, gate)
     for view in facts.jobs.own:
         why = is_stale(context.scope, view, facts.entries, labelled) or _hands_over(view, facts)
+        if why is None and is_undrained(view, facts):
+            why = "its node was uncordoned, and must be admitted and drained again"
         if why is None and others is not None and _has_not_begun(view, facts, context.now):
             why = f"its pod cannot start, and {others}"
         if why is None and not view.terminating:
@@ -87,7 +90,7 @@ def _comes_first(context: Context, facts: NodeFacts, decision: Decision, gate: G
         return "its NodeWright is disabled"
     if decision.reason is not None and decision.reason.code is Code.PREDECESSOR:
         return "another NodeWright comes first"
-    starts = decision.role is Role.ACTIVE and not facts.untolerated and gate.open
+    starts = decision.role is Role.ACTIVE and not facts.is_blocked and gate.open
     return "the interrupt of the node comes first" if facts.group is not None and starts else None
 
 
@@ -164,7 +167,7 @@ def nudges(context: Context, facts: NodeFacts, leaving: set[str], wakes: list[fl
     """
     found = []
     for view in facts.jobs.interrupts:
-        deadline = reboot_deadline(context.scope.settings, facts.node, view)
+        deadline = reboot_deadline(context.scope.settings, facts.node, view, context.now)
         if deadline is None or view.terminating or view.job.metadata.uid in leaving:
             continue
         due, key = deadline

@@ -3,14 +3,18 @@
 Only that NodeWright's own data on the node changes.
 """
 
+from msgspec.structs import replace
+
 from nodewright.api import keys
 from nodewright.engine.disruption.cordon import release
+from nodewright.engine.node import reboot_requests
 from nodewright.engine.node.cr_scope import NodeKeys
 from nodewright.engine.writes.autoscalers import protection_changes, protects
-from nodewright.model import node_state
+from nodewright.model import node_state, pick
 from nodewright.model.node_plan import JobDelete, NodeCondition, NodePatch, NodePlan
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Job, Node
+from nodewright.model.snapshot import PlanSettings
 
 
 def carries(own: NodeKeys, node: Node) -> bool:
@@ -20,6 +24,7 @@ def carries(own: NodeKeys, node: Node) -> bool:
         own.status in annotations
         or own.pick in annotations
         or own.pull in annotations
+        or own.wait in annotations
         or own.health in annotations
         or own.cordon in annotations
         or own.drain_start in annotations
@@ -47,6 +52,7 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
         for key in (
             own.status,
             own.pull,
+            own.wait,
             own.pick,
             own.health,
             own.drain_start,
@@ -73,3 +79,13 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
         return None
     patch = NodePatch(annotations, labels, unschedulable) if annotations or labels else None
     return NodePlan(node, patch=patch, conditions=conditions)
+
+
+def await_reboot(own: NodeKeys, node: Node, settings: PlanSettings, now: float) -> tuple[NodePlan, float] | None:
+    """Return what to do instead of the cleanup while the host may still reboot, and until when (SAF-5, GUA-1)."""
+    before = pick.pick_of(own.cr, node)
+    if before is None or (request := reboot_requests.followed(before.reboot, node, (), settings, now)) is None:
+        return None
+    after = replace(before, reboot=request)
+    patch = None if after == before else NodePatch({own.pick: pick.dump(after)})
+    return NodePlan(node, patch=patch, pick=after), reboot_requests.ends_at(request, node, settings)

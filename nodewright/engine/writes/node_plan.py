@@ -34,8 +34,10 @@ from nodewright.engine.writes.node_status import (
     told,
     why_not,
 )
+from nodewright.engine.writes.pick_record import with_record
 from nodewright.engine.writes.stage_events import stage_events, verdict_events
 from nodewright.engine.writes.starts import Starts, owed_after_reset, plan_starts
+from nodewright.engine.writes.wait_key import wait_annotation
 from nodewright.engine.writes.workload_keys import workload_annotations
 from nodewright.model import node_state, pick
 from nodewright.model.node_plan import ConfigMapWrite, Event, NodeCondition, NodePatch, NodePlan, PodDelete
@@ -57,6 +59,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     )
     wakes: list[float] = [moment for moment in moments if moment > context.now]
     starts = plan_starts(context, facts, decision, gate, wakes)
+    decision = with_record(context, facts, decision, starts, wakes)
     changed = {**owed_after_reset(facts, decision), **starts.entries}
     entries = {**facts.entries, **changed} if changed else facts.entries
     status = node_status(facts, decision, context.mode)
@@ -84,7 +87,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     closed = shut(context.scope, facts) if status in (Status.BLOCKED, Status.UNKNOWN) else None
     shown = landed(context.scope, facts) if status is Status.COMPLETE and plan.patch is not None else status
     # If nothing is left to write, the last write was stored although its response was lost.
-    refused = None if plan.empty else not_written(context, facts, shown)
+    refused = None if plan.empty else not_written(context, facts, shown, plan)
     reason = ordered(context, status) or refused or closed or gate.resuming or told(facts, starts.reason, context.now)
     reason = reason or health_reason(context, facts) or _late(facts, gate, status) or decision.reason
     reason = reason or why_not(context.scope, facts, status, context.now)
@@ -216,7 +219,8 @@ def _patch(
     if keys.RUNTIME_REQUIRED_CORDON in node.annotations and not facts.node.spec.unschedulable:
         annotations[keys.RUNTIME_REQUIRED_CORDON] = None  # a user uncordoned the node and left the annotation (RTR-4)
     annotations |= drain_annotations(context, facts, gate, decision)
-    annotations |= health_annotation(context, facts, decision)
+    annotations |= health_annotation(context, facts, decision, entries)
+    annotations |= wait_annotation(scope, facts, decision)
     annotations |= _new_node_mark(context, facts, starts)
     annotations |= workload_annotations(context, facts, decision, annotations)
     if not annotations and not labels:

@@ -11,9 +11,12 @@ from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import PackageFacts, Progress, waits_for_old
+from nodewright.engine.node.reboot_requests import AWAITED
+from nodewright.engine.node.unproven import being_removed, is_being_removed
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
+from nodewright.model.node_plan import JobCreate, NodePlan
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason
 from nodewright.model.texts import shorten
@@ -43,7 +46,7 @@ def node_status(facts: NodeFacts, decision: Decision, mode: Mode) -> Status:
         return Status.UNKNOWN
     if facts.awaits_health and not facts.ignored:
         return Status.ERRORING if facts.outcome is Outcome.ERRORING else Status.IN_PROGRESS
-    if facts.ignored or facts.untolerated:
+    if facts.ignored or facts.is_blocked:
         return Status.BLOCKED
     if facts.outcome is Outcome.ERRORING:
         return Status.ERRORING
@@ -62,6 +65,8 @@ def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reaso
     """
     if status is Status.COMPLETE:
         return None
+    if facts.awaits_reboot:
+        return AWAITED
     if facts.rebooted and facts.jobs.own:
         text = "the node rebooted; waiting for its old Jobs to be deleted"
         return Reason(Code.JOB_TERMINATING, text, "their pods are gone")
@@ -123,8 +128,8 @@ _FAILURES: Final = 4
 """After this many transient write errors in a row, the error is reported. A webhook may be down, for example."""
 
 
-def not_written(context: Context, facts: NodeFacts, status: Status) -> Reason | None:
-    """Return the reason for a node whose writes are rejected (ROL-20a)."""
+def not_written(context: Context, facts: NodeFacts, status: Status, plan: NodePlan | None = None) -> Reason | None:
+    """Return the reason for a node whose writes are rejected (ROL-20a). `plan` has the writes that are left."""
     refused = context.snapshot.refused
     if not refused or status is Status.COMPLETE:
         return None
@@ -136,6 +141,8 @@ def not_written(context: Context, facts: NodeFacts, status: Status) -> Reason | 
     if answer is None or (answer.passing and answer.count < _FAILURES):
         return None
     text = f"node {facts.name} could not be written: {what}{shorten(answer.text)}"
+    if plan is not None and isinstance(first := next(plan.steps(), None), JobCreate):
+        text = f"Job {first.name} could not be created: {shorten(answer.text)} (node {facts.name})"
     return Reason(Code.WRITE_FAILED, text, "the API server accepts a retry of the write", answer.at)
 
 
@@ -178,12 +185,16 @@ def shut(scope: Scope, facts: NodeFacts) -> Reason | None:
         )
     if facts.ignored:
         return Reason(Code.IGNORED, "the ignore label is set", "you remove the label")
+    if facts.barred is not None:
+        return facts.barred
+    if facts.untolerated and is_being_removed(facts.node):
+        return being_removed(facts.name)
     if facts.untolerated:
         names = ", ".join(scope.describe(t) for t in facts.untolerated)
         release = "you remove the taint, or add it to additionalTolerations"
         if all(taint.key in CONDITION_TAINTS for taint in facts.untolerated):
             release = "the node recovers and Kubernetes removes the taint"
-        return Reason(Code.TAINT, f"taint not tolerated: {names}", release)
+        return Reason(Code.TAINT, f"taint not tolerated: {names}", release, taints=facts.untolerated)
     return None
 
 

@@ -10,15 +10,17 @@ from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType, Package
 from nodewright.engine.disruption.cordon import takes
 from nodewright.engine.disruption.drain import Phase
-from nodewright.engine.disruption.drain_reason import why_drain
-from nodewright.engine.disruption.gate import Gate, behind_drain
+from nodewright.engine.disruption.drain_reason import why_drain, with_taint_hint
+from nodewright.engine.disruption.gate import Gate
+from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.interrupt_group import Group
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.version_changes import only_due, restarted
-from nodewright.engine.rollout.decision import Decision, Role
+from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.context import Context, retry_after
+from nodewright.engine.writes.permit import is_permitted, is_undrained
 from nodewright.model.node_plan import JobCreate, PodEviction
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
@@ -53,9 +55,7 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
     (ROL-13).
     """
     starts = Starts(watches_pods=waits_for_pods(context, gate))
-    if decision.role is not Role.ACTIVE or context.mode is not Mode.RUN:
-        return starts
-    if facts.ignored or facts.untolerated or facts.malformed is not None:
+    if not is_permitted(context, facts, decision) or any(is_undrained(view, facts) for view in facts.jobs.interrupts):
         return starts
     scope, node = context.scope, facts.node
     behind = [package for package in facts.startable if behind_drain(scope, package)]
@@ -80,6 +80,7 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
             _start(context, facts, package, number, starts, wakes)
     if behind and not _may_pass(gate, facts):
         _prepare(facts, behind, gate, starts, wakes)
+        starts.reason = with_taint_hint(scope, node, starts.reason)
     return starts
 
 
@@ -239,6 +240,7 @@ def _start_interrupt(
             state=state,
             run=run,
             restarts=0,
+            before_config=None,
             config=configmaps.config_digest(
                 _mounted_data(context, member.name, scope.spec.packages[member.name], member.version)
             ),

@@ -13,6 +13,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault, parse_leniently
 from nodewright.api.validation import name_faults, validate_nodewright, validate_policy
 from nodewright.model.checked_pods import CheckedPods, no_checked_pods
+from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.demand import Rivals
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance, read_maintenance
@@ -206,6 +207,8 @@ class Snapshots:
         stores.metadata.subscribe(lambda change: journal.metadata_changed(change.old, change.new))
         stores.jobs.subscribe(lambda change: journal.work_changed(change.old, change.new))
         stores.pods.subscribe(lambda change: journal.work_changed(change.old, change.new))
+        self._deleted = DeletedNodes()
+        stores.nodes.subscribe(lambda change: self._deleted.changed(change.old, change.new))
 
     def of(
         self,
@@ -244,4 +247,5 @@ class Snapshots:
             checked_pods=self._checked_pods,
             maintenance=self._catalog.maintenance(),
             rivals=rivals or Rivals(),
+            deleted_nodes=self._deleted,
         )

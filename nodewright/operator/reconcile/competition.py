@@ -201,5 +201,5 @@ def _adds_claim(cr: str, plan: NodePlan) -> bool:
 
 
 def _has_claim(cr: str, node: Node) -> bool:
-    found = pick.parse(node.metadata.annotations.get(keys.pick_key(cr)))
+    found = pick.pick_of(cr, node)
     return found is not None and found.claim is not None

@@ -11,6 +11,7 @@ from controller_runtime.cache import Change
 from controller_runtime.controller import Controller
 from nodewright.api import keys
 from nodewright.api.nodewright import Sequencing
+from nodewright.api.status import Status
 from nodewright.engine.disruption.gate import holds_others
 from nodewright.engine.node.evidence import has_run
 from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, seen_by_others, sort_key
@@ -28,6 +29,7 @@ from nodewright.model.objects import (
     owner_uid,
 )
 from nodewright.model.snapshot import CR
+from nodewright.model.wait import wait_of
 from nodewright.operator.caches.informers import BY_CR_AND_NODE, Stores, by_cr, by_cr_and_node, by_meta_label, by_node
 from nodewright.operator.caches.snapshots import Catalog
 
@@ -283,6 +285,8 @@ def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> I
     old, new, spec = change.old, change.new, recorder.spec
     if old is None or new is None or spec is None or is_deleting(recorder):
         return concerned_by_node(new, crs) if new is not None else ()
+    if _stops_holding(recorder.name, old, new):
+        return concerned_by_node(new, crs)
     if len(crs) == 1 or complete_by_state(recorder.name, spec, old) == complete_by_state(recorder.name, spec, new):
         return ()
     if spec.sequencing is Sequencing.ALL or spec.runtime_required:
@@ -293,6 +297,13 @@ def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> I
         for cr in crs
         if cr.name in concerned and (cr.spec is None or is_deleting(cr) or not complete_by_state(cr.name, cr.spec, new))
     )
+
+
+def _stops_holding(cr: str, old: Node, new: Node) -> bool:
+    """Whether the NodeWright lets later ones finish on the node (GUA-6), or has stopped working there (BUD-6)."""
+    before, after = (node.metadata.annotations.get(keys.status_key(cr)) for node in (old, new))
+    has_stopped = before == Status.IN_PROGRESS and after not in (Status.IN_PROGRESS, Status.COMPLETE)
+    return has_stopped or wait_of(cr, old).yields != wait_of(cr, new).yields
 
 
 def concerned_by_node(node: Node, crs: Collection[CR]) -> set[str]:

@@ -36,14 +36,13 @@ _ASKED_SECONDS: Final = 1.0
 _NAMED: Final = re.compile(r"The disruption budget (\S+) ")
 
 
-def _with_budget(error: ApiError, namespace: str) -> str:
-    """Return the error's message with the name of the PodDisruptionBudget appended.
+def _budget(error: ApiError, namespace: str) -> str:
+    """Return the PodDisruptionBudget that the error names, as `namespace/name`, or "".
 
     Only the name is taken from the error's causes, because they also contain pod counts that keep changing.
     """
     found = (_NAMED.search(cause.message) for cause in error.details.causes)
-    name = next((match[1] for match in found if match is not None), None)
-    return error.message if name is None else f"{error.message} (PodDisruptionBudget {namespace}/{name})"
+    return next((f"{namespace}/{match[1]}" for match in found if match is not None), "")
 
 
 class EvictionWrites:
@@ -57,6 +56,8 @@ class EvictionWrites:
     async def evict(self, cr: CR, eviction: PodEviction, memory: WriteMemory, tally: Tally) -> float | None:
         """Evict or delete the pod if its UID still matches. Returns the seconds until a retry, if one is needed."""
         pod, held = eviction.pod, eviction_key(eviction.pod, delete=eviction.delete)
+        if eviction.is_first:
+            memory.answers.accepted(held)
         wait = memory.answers.wait(held, anyio.current_time())
         if wait > 0:
             return wait
@@ -86,7 +87,9 @@ class EvictionWrites:
         except TooManyRequests as error:
             if not error.details.has_cause("DisruptionBudget"):
                 return self._refuse(memory, held, error.message, "TooManyRequests", REFUSED)
-            return self._refuse(memory, held, _with_budget(error, pod.metadata.namespace), BUDGET, DISRUPTION_BUDGET)
+            budget = _budget(error, pod.metadata.namespace)
+            text = f"{error.message} ({BUDGET} {budget})" if budget else error.message
+            return self._refuse(memory, held, text, BUDGET, DISRUPTION_BUDGET, budget)
         except ApiError as error:
             _log.info(
                 "pod %s was not evicted: %s", pod.key, error.message, extra={"cr": cr.name, "node": pod.spec.node_name}
@@ -121,6 +124,10 @@ class EvictionWrites:
             grace_period_seconds=eviction.grace_seconds,
         )
 
-    def _refuse(self, memory: WriteMemory, held: WriteKey, text: str, reason: str, pace: Doubling) -> float:
+    def _refuse(
+        self, memory: WriteMemory, held: WriteKey, text: str, reason: str, pace: Doubling, budget: str = ""
+    ) -> float:
         now = self._clock.now().timestamp()
-        return memory.answers.refuse(held, text=text, reason=reason, now=now, monotonic=anyio.current_time(), pace=pace)
+        return memory.answers.refuse(
+            held, text=text, reason=reason, now=now, monotonic=anyio.current_time(), pace=pace, budget=budget
+        )

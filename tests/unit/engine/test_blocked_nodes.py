@@ -145,8 +145,8 @@ def test_a_member_released_from_another_taint_while_away_goes_on() -> None:
     assert world.running() == [APPLY]
 
 
-def test_a_member_with_a_job_keeps_its_slot_under_another_taint_until_the_job_ends() -> None:
-    """ROL-3: it reads blocked meanwhile."""
+def test_a_member_with_a_job_keeps_its_place_under_another_taint_after_the_job_ends() -> None:
+    """ROL-3, GUA-1: it reads blocked meanwhile."""
     world = one_at_a_time()
     world.settle()
     world.turn()
@@ -155,7 +155,7 @@ def test_a_member_with_a_job_keeps_its_slot_under_another_taint_until_the_job_en
     assert (world.statuses(), world.running()) == ({"n1": "blocked", "n2": "waiting"}, [APPLY])
     world.succeed(APPLY)
     world.settle()
-    assert (world.statuses(), world.running()) == ({"n1": "blocked", "n2": "in_progress"}, ["n2:kernel-1.0.0:apply"])
+    assert (world.statuses(), world.running()) == ({"n1": "blocked", "n2": "waiting"}, [])
     assert world.stages("n1") == {"kernel|1.0.0": "apply/complete"}
 
 

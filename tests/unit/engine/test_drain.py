@@ -360,7 +360,7 @@ def test_what_a_drain_waits_for_is_not_taken_back_by_a_new_operator(cause: str) 
     world.add_pod("n1", "web", owner="" if cause == "bare" else "ReplicaSet")
     key = WriteKey("Pod", "default/web", Verb.EVICT)
     if cause != "bare":
-        world.refused[key] = Answer("no, says it", world.now, 1, "PodDisruptionBudget")
+        world.refused[key] = Answer("no, says it", world.now + 5, 1, "PodDisruptionBudget")  # during the drain
     world.cr(packages={"kernel": package(**NOOP)}, drainConfig={"force": False, "timeout": "60s"})
     world.settle()
     if cause == "late":

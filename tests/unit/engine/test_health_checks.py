@@ -143,15 +143,15 @@ def test_a_soaking_node_takes_workloads_and_holds_its_place_and_later_nodewright
     assert (world.status("a"), world.status("a", "later")) == ("complete", "complete")
 
 
-def test_the_claim_ends_with_the_soak_under_a_foreign_cordon() -> None:
-    """HLT-5."""
+def test_the_claim_ends_with_the_checks_under_a_foreign_cordon() -> None:
+    """HLT-5, GUA-4."""
     world = HealthWorld("a")
     world.maintain(maxUnavailable={"count": 1})
     world.change_node("a", unschedulable=True)
     world.roll(soak="30m")
     assert world.pick("a").claim is not None
     world.wait(70)
-    assert (world.phases(), world.cordoned(), world.pick("a").claim) == ({"a": "soaking"}, ["a"], None)
+    assert (world.phases(), world.cordoned(), world.pick("a").claim) == ({"a": "passed"}, ["a"], None)
 
 
 def test_a_lasting_failure_in_the_soak_fails_the_node_and_disturbs_nothing() -> None:
@@ -244,7 +244,7 @@ def test_each_way_out_releases_the_node_and_removes_its_state(way: str, gpus: in
     elif way == "delete":
         world.delete_cr()
     else:
-        world.label("a", pool=None)
+        world.roll(more={"nodeSelectors": {"matchLabels": {"pool": "cpu"}}})
     world.run()
     assert (world.cordoned(), world.phases()) == ([], {})
     assert world.status("a") == ("complete" if way == "remove health" else None)

@@ -160,6 +160,7 @@ def test_a_corrected_config_gets_through_a_halt_whose_failed_node_is_gone() -> N
 def test_a_held_config_change_leaves_the_revision_alone() -> None:
     """HLT-2."""
     world = HealthWorld("a", "b")
+    world.outcomes["a:driver-1.0.0:config"] = "hang"
     world.roll(pkg=CONFIGURED)
     before = world.revision
     world.roll(pkg=FIXED)

@@ -417,9 +417,9 @@ def test_a_job_that_keeps_the_name_of_an_interrupt_holds_neither_the_slot_nor_ot
     world.cr(packages=packages | {"bb": package(**NOOP), "cc": package()}, interruptionBudget={"count": 1})
     world.run()
     assert (world.stages("n1")["bb|1.0.0"], world.stages("n1")["cc|1.0.0"]) == ("config/complete", "config/complete")
-    assert world.pick("n1").outcome  # it holds no slot; a failed one still keeps its place in the budget (SAF-1)
+    assert world.pick("n1").outcome  # it holds no slot; cordoned and unproven, it keeps its place (GUA-1)
     assert list(world.statuses().values()) == (
-        ["erroring", "waiting"] if keeper == "failed" else ["blocked", "complete"]
+        ["erroring", "waiting"] if keeper == "failed" else ["blocked", "waiting"]
     )
     world.drop(job.metadata.name)
     world.run()

@@ -213,12 +213,16 @@ def test_the_setting_turns_the_rule_off():
     assert len(touched(roll(failing(3, failed_nodes_hold_budget=False)))) == 3
 
 
-def test_a_deletion_is_not_held():
-    """SAF-3."""
+def test_a_failed_uninstall_keeps_its_place_in_a_deletion():
+    """GUA-1."""
     world = roll(failing(2, stage="uninstall"), fields=NOOP | {"uninstall": {"enabled": True}})
     world.delete_cr()
     world.run()
-    assert [world.stages(node) for node in world.nodes] == [{"kernel|1.0.0": "uninstall/erroring"}] * 2
+    assert [world.stages(node) for node in world.nodes] == [
+        {"kernel|1.0.0": "uninstall/erroring"},
+        {"kernel|1.0.0": "uninstall/in_progress"},
+    ]
+    assert [name for name, node in world.nodes.items() if node.spec.unschedulable] == ["n1"]
 
 
 def join(world, name, *, age=0, tainted=True, **labels):

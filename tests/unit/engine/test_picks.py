@@ -162,7 +162,7 @@ def test_when_nobody_succeeded_or_failed_others_take_the_place_in_the_same_batch
     world = batched(2, "n1", "n2", "n3", "n4")
     world.settle()
     for name in ("n1", "n2"):
-        world.taint(name, ("network", "NoSchedule"))
+        world.ignore(name)
         world.drop(world.job(f"{name}:kernel-1.0.0:apply").metadata.name)
     world.settle()
     assert world.statuses() == {"n1": "blocked", "n2": "blocked", "n3": "in_progress", "n4": "in_progress"}
@@ -185,7 +185,9 @@ def test_a_released_member_goes_on_before_any_new_pick_once_there_is_room() -> N
     world.outcomes = {"n1:kernel-1.0.0:apply": "hang"}
     world.run()
     assert world.statuses() == {"n1": "in_progress", "n2": "complete", "n3": "waiting"}
-    assert world.pick("n1") == Pick(1, 3, "__default__", 0, world.crs[CR_NAME].published["nodePriority"]["n1"])
+    assert world.pick("n1") == Pick(
+        1, 3, "__default__", 0, world.crs[CR_NAME].published["nodePriority"]["n1"], changed=True
+    )
     assert world.batch()["failedNodes"] == 0  # ROL-12: it leaves failedNodes
 
 

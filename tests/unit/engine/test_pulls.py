@@ -6,7 +6,7 @@ import pytest
 
 from nodewright.api import keys
 from nodewright.engine.plan import Engine
-from nodewright.engine.pulls.plan import MOST_FAILURES
+from nodewright.engine.steps.pulls import MOST_FAILURES
 from nodewright.model.snapshot import UNKNOWN_AGENT_IMAGE, Answer
 from nodewright.model.write_key import job_key
 from tests.unit.engine.pulling import fail_pull, pull_of, pulling
@@ -91,22 +91,25 @@ def test_a_failed_pull_leaves_the_node_in_service_and_is_retried_with_back_off(r
     world = fleet(2, budget=1)
     world.settle()
     fail_pull(world, "n1", reason)
+    stalls_at = world.now + 300
     world.outcomes[pull_of("n1")] = "hang"
     world.settle()
     assert list(pulling(world))[-1] == "n2"
     world.run()
     assert (world.statuses(), cordoned(world)) == ({"n1": "waiting", "n2": "complete"}, [])
     assert "package os on n1 cannot pull registry/pkg:1.0.0" in world.condition("ImagePullFailed")["message"]
-    assert world.condition("Stalled")["reason"] == "ImagePullFailed"
-    for wait in (20, 40):
+    assert world.condition("Stalled") is None, "GUA-7: not before five minutes"
+    for wait in (20, 40, 80, 160):
         world.now += 10
         world.settle()
         failed_at = world.now
         fail_pull(world, "n1")
         world.run()
         world.restart()
-        assert (pulling(world), world.plan().wake_at) == ({}, failed_at + wait)
+        assert (pulling(world), world.plan().wake_at) == ({}, min(failed_at + wait, stalls_at))
         world.now = failed_at + wait
+    world.settle()
+    assert world.condition("Stalled")["reason"] == "ImagePullFailed"
     assert [event.reason for event in world.events].count("ImagePullFailed") == 1
     world.outcomes.clear()
     world.run()

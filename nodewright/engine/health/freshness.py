@@ -1,0 +1,70 @@
+"""Tells reports from before a reboot apart from later ones (GUA-4).
+
+A node's clock can be wrong by hours, so its timestamps are only ever tested for equality with its earlier ones.
+"""
+
+import hashlib
+
+from msgspec.structs import replace
+
+from nodewright.api import keys
+from nodewright.api.health import Health
+from nodewright.engine.disruption.reboot_budgets import reboot_ahead
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.health import with_reboots
+from nodewright.engine.writes.context import Context
+from nodewright.model.checked_pods import CheckedPod
+from nodewright.model.health import Boot, NodeHealth, Phase
+from nodewright.model.objects import KUBELET_CONDITIONS, Condition, Node
+
+
+def with_old_reports(context: Context, health: Health, facts: NodeFacts, state: NodeHealth) -> NodeHealth:
+    """Note the checked pods before a reboot, and the checked conditions when the new boot ID appears."""
+    boot_id, jobs = facts.node.status.node_info.boot_id, context.snapshot.objects.jobs_at(facts.label)
+    if not context.scope.settings.reboot_confirm_timeout:
+        return replace(state, boot=state.boot and Boot(state.boot.id), pods=None)
+    state = with_reboots(state, facts.node, jobs)
+    if state.boot is None or state.boot.id != boot_id:
+        # A state without `boot` was written by an earlier release, which may have seen new reports already.
+        has_passed = state.phase is Phase.SOAKING or bool(state.passing_since)
+        has_rebooted = bool(state.boot.id) if state.boot is not None else bool(state.rebooted) and not has_passed
+        types = {each.condition.type for each in health.checks if each.condition} - KUBELET_CONDITIONS
+        shown = (each for each in facts.node.status.conditions if has_rebooted and each.type in types)
+        state = replace(state, boot=Boot(boot_id, tuple(filter(None, map(_condition_mark, shown)))))
+    # The pods can restart before the Node shows the new boot ID, so their marks are frozen once the Job exists.
+    if any(job.metadata.annotations.get(keys.BOOT_ID) == boot_id for job in jobs):
+        is_due = state.pods is None or state.pods.id != boot_id
+    else:
+        is_due = facts.pick is not None and facts.pick.reboot is None and reboot_ahead(context.scope, facts)
+    lists = [context.snapshot.checked_pods(each.pod.query, facts.name) for each in health.checks if each.pod and is_due]
+    if not lists or None in lists:
+        return state
+    marks = {_pod_mark(pod) for pods in lists for pod in pods or ()}
+    return replace(state, pods=Boot(boot_id, tuple(sorted(marks - {""}))))
+
+
+def is_old_condition(condition: Condition, state: NodeHealth) -> bool:
+    """Whether the condition has not been reported again since the operator saw the new boot ID."""
+    return state.boot is not None and _condition_mark(condition) in state.boot.reports
+
+
+def is_old_pod(pod: CheckedPod, node: Node, state: NodeHealth) -> bool:
+    """Whether the node has rebooted, and the pod's status still describes the containers of the earlier boot."""
+    before = state.pods
+    return before is not None and before.id != node.status.node_info.boot_id and _pod_mark(pod) in before.reports
+
+
+def _condition_mark(condition: Condition) -> str:
+    return _mark(condition.type, condition.last_heartbeat_time, condition.last_transition_time)
+
+
+def _pod_mark(pod: CheckedPod) -> str:
+    status = pod.status
+    runs = [f"{c.restart_count} {c.state.running.started_at}" for c in status.container_statuses if c.state.running]
+    ready = [each.last_transition_time for each in status.conditions if each.type == "Ready"]
+    return _mark(f"{pod.metadata.key} {pod.metadata.uid}", *(runs or ready))
+
+
+def _mark(subject: str, *times: str | None) -> str:
+    """Identify a report. One without any time gets no mark, since a repetition of it could never be recognized."""
+    return hashlib.sha256(ascii((subject, times)).encode()).hexdigest()[:10] if any(times) else ""

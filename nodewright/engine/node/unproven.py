@@ -1,0 +1,78 @@
+"""Decides whether a node has been changed but is not proven yet, and what keeps such a node from serving (GUA-1)."""
+
+import hashlib
+from collections.abc import Iterable
+from typing import Final
+
+from nodewright.api import keys
+from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.status import Stage, State
+from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.node.owed import is_through
+from nodewright.model.health import NodeHealth, Phase, health_of
+from nodewright.model.node_state import Entry
+from nodewright.model.objects import Node
+from nodewright.model.pick import Pick, pick_of
+from nodewright.model.reason import Code, Reason
+
+REMOVAL_TAINTS: Final = frozenset({"karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"})
+
+
+def is_being_removed(node: Node) -> bool:
+    """Whether the node is terminating, or an autoscaler has marked it for removal."""
+    return node.metadata.deletion_timestamp is not None or any(each.key in REMOVAL_TAINTS for each in node.spec.taints)
+
+
+def is_unproven(pick: Pick | None, health: NodeHealth | None, *, half_done: bool) -> bool:
+    """Whether a stage has begun on an incomplete node, and the node has not passed or been accepted since.
+
+    `half_done` says whether node state shows such a stage. Picks of earlier releases do not record it.
+    """
+    if health is not None and (health.phase is not Phase.CHANGING or health.packages or health.unverified):
+        return health.phase is not Phase.PASSED
+    return pick is not None and not pick.over and (pick.changed or half_done)
+
+
+def half_done(scope: Scope, entries: Iterable[Entry]) -> set[str]:
+    """Return the packages that have begun a stage, in any version, and have not finished their last one."""
+    packages = scope.spec.packages
+    return {
+        entry.name
+        for entry in entries
+        if entry.name in packages and entry.state is not State.UNKNOWN and entry.before_config is None
+        if entry.run or entry.state is not State.IN_PROGRESS or entry.stage is Stage.UNINSTALL_INTERRUPT
+        if not is_through(entry, packages[entry.name])
+    }
+
+
+def selector_digest(spec: NodeWrightSpec) -> str:
+    """Identify the NodeWright's `nodeSelectors`."""
+    return hashlib.sha256(spec.node_selectors.query().encode("utf-8", "surrogatepass")).hexdigest()[:8]
+
+
+def is_retained(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
+    """Whether a node that is no longer selected stays in the rollout, because the change may have removed its label."""
+    if spec.health is None or (pick := pick_of(cr, node)) is None or pick.selector != selector_digest(spec):
+        return False
+    return is_unproven(pick, health_of(cr, node), half_done=False)
+
+
+def barred(scope: Scope, node: Node, *, unproven: bool) -> Reason | None:
+    """Return why no stage may start on the node, apart from its taints and the ignore label."""
+    name, spec = node.metadata.name, scope.spec
+    if not unproven and is_being_removed(node):
+        return being_removed(name)
+    if spec.health is None or scope.deleting or spec.node_selector_matcher(node.metadata.labels):
+        return None
+    return Reason(
+        Code.NOT_SELECTED,
+        f"the node stopped matching nodeSelectors ({spec.node_selectors.query()}) during its change",
+        f"the node matches again, you accept it as healthy, or you label it {keys.IGNORE_LABEL}=true",
+        command=f"kubectl nodewright health accept {scope.name} {name}",
+    )
+
+
+def being_removed(node: str) -> Reason:
+    """Return the reason of a node that gets no work because it is about to be deleted."""
+    text, release = "the node is being removed from the cluster", "the node is deleted, or its removal is cancelled"
+    return Reason(Code.NODE_LEAVING, text, release, command=f"kubectl describe node {node}")

@@ -1,0 +1,60 @@
+"""Derives where a node stands in its batch (ROL-13). Every other module asks here.
+
+The state is derived after reboots, drains and health checks have been applied to the facts, and is never stored.
+"""
+
+from enum import Enum, auto
+
+from nodewright.engine.node.facts import NodeFacts, Outcome
+from nodewright.model.health import Phase
+
+
+class Membership(Enum):
+    """The states of a node, with what each one allows.
+
+    - `holds_slot`: the node counts as in progress against the size of its batch.
+    - `may_continue`: its admission is current, so a constraint that only holds new starts does not hold it.
+    - `keeps_batch_open`: its batch is not evaluated yet.
+
+    A node without a slot still counts against the budget while it is out of service; see `out_of_service`.
+    """
+
+    # fmt: off
+    #                     holds_slot  may_continue  keeps_batch_open
+    NONE        = auto(), False,      False,        False  # in no batch
+    ADOPTED     = auto(), True,       True,         True   # has a Job, a cordon or running checks, but no pick
+    ACTIVE      = auto(), True,       True,         True
+    READMITTING = auto(), True,       False,        True   # in service, and its next step is a cordon (GUA-2)
+    SOAKING     = auto(), True,       True,         True
+    PARKED      = auto(), True,       True,         True   # cordoned; drains in the next window (WIN-4)
+    LEAVING     = auto(), True,       False,        True   # returned to service; its last Job is ending (WIN-4)
+    ENDING      = auto(), False,      True,         True   # has an outcome that its pick does not show yet
+    STOPPED     = auto(), False,      False,        False  # failed or blocked
+    RESUMING    = auto(), False,      False,        False  # was stopped, and has work again (ROL-10a)
+    DONE        = auto(), False,      False,        False
+    # fmt: on
+
+    def __init__(self, _number: int, holds_slot: bool, may_continue: bool, keeps_batch_open: bool) -> None:
+        self.holds_slot = holds_slot
+        self.may_continue = may_continue
+        self.keeps_batch_open = keeps_batch_open
+
+
+def membership_of(node: NodeFacts) -> Membership:
+    """Return the node's state."""
+    pick = node.pick
+    if pick is None or not node.is_member:
+        if node.outcome is not None or not (node.unfinished or node.own_cordon or node.awaits_health):
+            return Membership.DONE if node.outcome is Outcome.COMPLETE else Membership.NONE
+        return Membership.READMITTING if node.asks_to_cordon else Membership.ADOPTED
+    if pick.outcome or node.set_aside:
+        return Membership.RESUMING if node.outcome is None else Membership.STOPPED
+    if node.outcome is not None:
+        return Membership.ENDING
+    if pick.returned:
+        return Membership.LEAVING
+    if node.asks_to_cordon:
+        return Membership.READMITTING
+    if node.awaits_health and node.health is not None and node.health.phase is Phase.SOAKING:
+        return Membership.SOAKING
+    return Membership.PARKED if pick.parked else Membership.ACTIVE

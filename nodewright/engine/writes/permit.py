@@ -1,0 +1,36 @@
+"""The one gate before every stage, cordon, eviction and interrupt (GUA-2).
+
+`plan_starts` is the only function that plans these, and it asks here first.
+"""
+
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.job_views import JobView
+from nodewright.engine.rollout.decision import Decision, Role
+from nodewright.engine.writes.context import Context
+from nodewright.model.outcome import Mode
+
+
+def is_permitted(context: Context, facts: NodeFacts, decision: Decision) -> bool:
+    """Whether the node has a current admission.
+
+    A schedulable node is cordoned only by the reconcile that admits it. Evictions and interrupts need the cordon, so
+    the admission ends when the node is back in service, whatever its pick and its Jobs say.
+    """
+    if decision.role is not Role.ACTIVE or context.mode is not Mode.RUN:
+        return False
+    if facts.ignored or facts.is_blocked or facts.malformed is not None:
+        return False
+    return not facts.asks_to_cordon or (decision.admitted and _has_claim(context, facts, decision))
+
+
+def is_undrained(view: JobView, facts: NodeFacts) -> bool:
+    """Whether resuming this Job would interrupt a node that is back in service. Such a Job is deleted instead."""
+    is_suspended = view.job.spec.suspend and not (view.job.finished or view.terminating)
+    return is_suspended and view.claim.stage.is_interrupt and not facts.node.spec.unschedulable
+
+
+def _has_claim(context: Context, facts: NodeFacts, decision: Decision) -> bool:
+    pick, labels = decision.pick or facts.pick, facts.node.metadata.labels
+    if pick is not None and (pick.claim is not None or (pick.new and facts.may_be_new)):
+        return True
+    return not any(policy.selects(labels) for policy in context.snapshot.maintenance)

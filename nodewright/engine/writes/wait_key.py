@@ -1,0 +1,22 @@
+"""Maintains the annotation `wait_<cr>` of a waiting node (GUA-6)."""
+
+from nodewright.api import keys
+from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.rollout.decision import Decision, Role
+from nodewright.engine.rollout.predecessors import YIELDING
+from nodewright.model.reason import Code
+from nodewright.model.wait import NO_WAIT, Wait, dump, wait_of
+
+
+def wait_annotation(scope: Scope, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
+    """Return the change to the annotation, or {} if it is up to date."""
+    shown, wait = facts.node.metadata.annotations, NO_WAIT
+    if decision.role is not Role.ACTIVE and not facts.complete:
+        code = None if decision.reason is None else decision.reason.code
+        is_closed = code in (Code.OUTSIDE_WINDOW, Code.FROZEN)
+        wait = Wait(
+            generation=wait_of(scope.name, facts.node).generation or (scope.generation if is_closed else 0),
+            yields=code in YIELDING and any(k.startswith(keys.CORDON_PREFIX) and k != scope.keys.cordon for k in shown),
+        )
+    return {} if (text := dump(wait)) == shown.get(scope.keys.wait) else {scope.keys.wait: text}

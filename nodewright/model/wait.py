@@ -1,0 +1,33 @@
+"""What a NodeWright records on a node that waits, as JSON in the annotation `wait_<cr>` (GUA-6)."""
+
+import msgspec
+
+from nodewright.api import keys
+from nodewright.model.objects import Node
+
+
+class Wait(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+    """The content of the annotation."""
+
+    generation: int = 0
+    """The NodeWright's generation when the node began to wait for a window. Nodes with a lower one start first."""
+    yields: bool = False
+    """The NodeWright is held indefinitely, so a later NodeWright that has cordoned the node need not wait for it."""
+
+
+NO_WAIT = Wait()
+
+
+def wait_of(cr: str, node: Node) -> Wait:
+    """Read the annotation. An absent or unreadable one gives `NO_WAIT`."""
+    if (text := node.metadata.annotations.get(keys.wait_key(cr))) is None:
+        return NO_WAIT
+    try:
+        return msgspec.json.decode(text, type=Wait)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return NO_WAIT
+
+
+def dump(wait: Wait) -> str | None:
+    """Return the annotation's text, or None if there is nothing to record."""
+    return None if wait == NO_WAIT else msgspec.json.encode(wait).decode()

@@ -1,0 +1,77 @@
+"""Missing, old or partial evidence is never a silent pass (GUA-4)."""
+
+import pytest
+
+from nodewright.model.objects import Condition
+from nodewright.model.times import rfc3339
+from tests.unit.engine.guarded_world import REBOOTS, Guarded
+from tests.unit.engine.health_world import GPU, GPUS
+
+ON_GPU_NODES = {**GPUS, "nodeSelector": {"matchLabels": {"pool": "gpu"}}}
+
+
+@pytest.mark.parametrize(
+    ("check", "reported", "pool", "phase", "is_warned"),
+    [
+        (GPUS, {GPU: "0"}, "gpu", "failed", False),
+        (GPUS, {}, "gpu", "passed", True),
+        (ON_GPU_NODES, {}, "gpu", "failed", False),
+        (ON_GPU_NODES, {GPU: "0"}, "cpu", "passed", False),
+    ],
+)
+def test_a_node_without_the_resource_fails_or_is_skipped_visibly(check, reported, pool, phase, is_warned):
+    """GUA-4: also if the change removes the resource's name and the label."""
+    world = Guarded("a").hang("a")
+    world._report("a", allocatable=reported)
+    world.label("a", pool=pool)
+    world.roll(checks=[check])
+    world._report("a", allocatable={})
+    world.label("a", pool=None)
+    world.release()
+    world.wait(700)
+    assert (world.phases()["a"], "HealthCheckSkipped" in {each.reason for each in world.events}) == (phase, is_warned)
+
+
+@pytest.mark.parametrize("skew", [-7200, 0, 7200])
+def test_only_a_report_after_the_new_boot_id_counts_whatever_the_nodes_clock_says(skew):
+    """GUA-4."""
+    world = Guarded("a")
+
+    def heartbeat():
+        others = [each for each in world.nodes["a"].status.conditions if each.type != "GpuOk"]
+        world._report(
+            "a", conditions=(*others, Condition("GpuOk", "True", last_heartbeat_time=rfc3339(world.now + skew)))
+        )
+
+    world.roll(pkg=REBOOTS, checks=[{"name": "ok", "condition": {"type": "GpuOk", "status": "True"}}])
+    world.wait(30)
+    heartbeat()  # during the shutdown
+    world.boot("a", "new")
+    world.wait(200)
+    assert world.phases() == {"a": "verifying"}
+    heartbeat()
+    world.wait(100)
+    assert world.phases() == {"a": "passed"}
+
+
+@pytest.mark.parametrize("has_health", [True, False])
+def test_an_unconfirmed_reboot_is_reported_and_fails_the_checks(has_health):
+    """GUA-4."""
+    world = Guarded("a")
+    (world.roll if has_health else world.plain)(pkg=REBOOTS)
+    world.wait(500)
+    assert (world.status("a"), world.says("RebootNotConfirmed")) == (
+        "erroring" if has_health else "complete",
+        "RebootNotConfirmed",
+    )
+
+
+@pytest.mark.parametrize(("cordoned", "soak", "ran"), [("a", "5m", "b"), ("a", "0s", "ab"), ("abcd", "5m", "a")])
+def test_a_node_under_anothers_cordon_is_a_canary_only_if_no_other_is_left(cordoned, soak, ran):
+    """GUA-4."""
+    world = Guarded()
+    for node in cordoned:
+        world.change_node(node, unschedulable=True)
+    world.roll(soak=soak, approveAfter=[1])
+    world.wait(2000)
+    assert (world.ran("apply"), world.says("Waiting")) == (ran, "ApprovalRequired")
