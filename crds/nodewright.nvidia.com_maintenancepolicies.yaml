@@ -171,7 +171,7 @@ spec:
                   - duration
                 x-kubernetes-list-type: atomic
               minRemaining:
-                description: Work starts on a node only if the window stays open for at least this long.
+                description: Work starts on a node only if no window ends and no freeze begins within this time.
                 anyOf:
                 - type: integer
                 - type: string

@@ -206,7 +206,8 @@ spec:
                           - status
                         allocatable:
                           description: Name of a resource. Passes if the node's allocatable amount is at least what it was
-                            before the change. On a new node, the amount must be above 0.
+                            before the change, and above 0. Without nodeSelector, an existing node that never reported the
+                            resource is skipped.
                           type: string
                         pod:
                           description: Passes if the node has at least one matching pod, and all matching pods are Ready.
@@ -258,6 +259,45 @@ spec:
                         hook:
                           description: Name of a Health hook. Passes if the hook allows the node.
                           type: string
+                        nodeSelector:
+                          description: Runs the check on exactly the nodes that match before or after their change. All nodes
+                            if unset.
+                          type: object
+                          properties:
+                            matchLabels:
+                              description: Labels that an object must have, with these values.
+                              type: object
+                              additionalProperties:
+                                type: string
+                                nullable: true
+                            matchExpressions:
+                              description: Expressions that must all match.
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  key:
+                                    description: Label key that the expression applies to.
+                                    type: string
+                                  operator:
+                                    description: In, NotIn, Exists or DoesNotExist.
+                                    type: string
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                  values:
+                                    description: Values for In and NotIn; must be empty otherwise.
+                                    type: array
+                                    items:
+                                      type: string
+                                    x-kubernetes-list-type: atomic
+                                required:
+                                - key
+                                - operator
+                              x-kubernetes-list-type: atomic
+                          x-kubernetes-map-type: atomic
                       required:
                       - name
                     x-kubernetes-list-type: atomic
