@@ -23,6 +23,7 @@ nav:
       - interrupts.md
       - policies.md
       - maintenance.md
+      - guarantees.md
       - health.md
       - hooks.md
       - workloads.md
@@ -50,6 +51,7 @@ nav:
       - spec/budgets.md
       - spec/changes.md
       - spec/cli.md
+      - spec/guarantees.md
       - spec/contract.md
       - spec/health.md
       - spec/hooks.md

@@ -22,15 +22,13 @@ class BlockingPod(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     reason: str
     message: str
-    budget: str = ""
-    """The PodDisruptionBudget that holds the pod, as `namespace/name`."""
     permanent: bool = False
     """The budget would forbid the reboot even if all its pods were healthy (GUA-7)."""
 
     @staticmethod
-    def of(pod: WorkloadPod, reason: str, message: str, budget: str = "", *, permanent: bool = False) -> "BlockingPod":
+    def of(pod: WorkloadPod, reason: str, message: str, *, permanent: bool = False) -> "BlockingPod":
         """Build the `BlockingPod` that describes this pod."""
-        return BlockingPod(pod.metadata.namespace, pod.metadata.name, reason, message, budget, permanent)
+        return BlockingPod(pod.metadata.namespace, pod.metadata.name, reason, message, permanent)
 
     @staticmethod
     def parse_all(text: str) -> tuple["BlockingPod", ...]:
@@ -39,6 +37,11 @@ class BlockingPod(msgspec.Struct, frozen=True, omit_defaults=True):
             return msgspec.json.decode(text, type=tuple[BlockingPod, ...])
         except (msgspec.DecodeError, UnicodeError, RecursionError):
             return ()
+
+    @property
+    def budget(self) -> str:
+        """The pod's PodDisruptionBudget as `namespace/name`, or "". INT-8 stores it as a suffix of the message."""
+        return self.message.partition(f"({PDB} ")[2].partition(")")[0]
 
     @property
     def key(self) -> str:

@@ -74,8 +74,6 @@ class Answer:
     reason: str = ""
     passing: bool = False
     """The error is transient: no response, or a server error. The write may have been stored anyway."""
-    budget: str = ""
-    """The PodDisruptionBudget that denied an eviction, as `namespace/name`."""
 
     @property
     def lasts(self) -> bool:

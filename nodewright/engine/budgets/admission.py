@@ -40,7 +40,8 @@ _UNSETTLED: Final = Reason(
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
 """The prefixes of the reason codes that make a whole domain wait.
 
-With `topology.together`, all nodes of a domain wait if one of them waits for such a reason (HOK-3, WRK-2, WRK-6).
+With `topology.together`, all nodes of a domain wait if one of them waits for such a reason (HOK-3, WRK-2, WRK-6),
+or for the running work of another NodeWright (GUA-2).
 """
 
 
@@ -329,9 +330,7 @@ class Admission:
         holds = {
             name: reason
             for name, reason in self.turns.items()
-            if reason.code.startswith(_HOLDS_DOMAIN)
-            or reason is IN_LINE
-            or (reason.code is Code.PREDECESSOR and reason.nodewright)
+            if reason.code.startswith(_HOLDS_DOMAIN) or reason is IN_LINE or reason.nodewright
         }
         for cohort in self._budgets.cohorts:
             traits = cohort.traits

@@ -217,7 +217,7 @@ def _why_kept(
     """
     answer = _answer(pod, config, snapshot)
     if answer is not None:
-        return BlockingPod.of(pod, PDB if answer.reason == PDB else FAILED, answer.text, answer.budget)
+        return BlockingPod.of(pod, PDB if answer.reason == PDB else FAILED, answer.text)
     if pod.metadata.uid not in snapshot.evicted:
         before = next((each for each in shown if each.key == pod.key and each.reason in (PDB, FAILED)), None)
         if before is not None:

@@ -62,9 +62,9 @@ def held_by_budgets(node: str, staying: Collection[WorkloadPod], inputs: RebootI
         counted = [pod for pod in staying if view.covers(pod) and _needs_allowance(pod, view)]
         if len(counted) <= _allowance(view, rebooting):
             continue
-        budget, never = "" if view.is_unreadable else view.budget.metadata.key, _never_allows(view, len(counted))
+        never = _never_allows(view, len(counted))
         for pod in counted:
-            held.setdefault(pod.key, BlockingPod.of(pod, PDB, _message(view), budget, permanent=never))
+            held.setdefault(pod.key, BlockingPod.of(pod, PDB, _message(view), permanent=never))
     return list(held.values())
 
 

@@ -36,13 +36,14 @@ _ASKED_SECONDS: Final = 1.0
 _NAMED: Final = re.compile(r"The disruption budget (\S+) ")
 
 
-def _budget(error: ApiError, namespace: str) -> str:
-    """Return the PodDisruptionBudget that the error names, as `namespace/name`, or "".
+def _with_budget(error: ApiError, namespace: str) -> str:
+    """Return the error's message with the name of the PodDisruptionBudget appended.
 
     Only the name is taken from the error's causes, because they also contain pod counts that keep changing.
     """
     found = (_NAMED.search(cause.message) for cause in error.details.causes)
-    return next((f"{namespace}/{match[1]}" for match in found if match is not None), "")
+    name = next((match[1] for match in found if match is not None), None)
+    return error.message if name is None else f"{error.message} (PodDisruptionBudget {namespace}/{name})"
 
 
 class EvictionWrites:
@@ -87,9 +88,7 @@ class EvictionWrites:
         except TooManyRequests as error:
             if not error.details.has_cause("DisruptionBudget"):
                 return self._refuse(memory, held, error.message, "TooManyRequests", REFUSED)
-            budget = _budget(error, pod.metadata.namespace)
-            text = f"{error.message} ({BUDGET} {budget})" if budget else error.message
-            return self._refuse(memory, held, text, BUDGET, DISRUPTION_BUDGET, budget)
+            return self._refuse(memory, held, _with_budget(error, pod.metadata.namespace), BUDGET, DISRUPTION_BUDGET)
         except ApiError as error:
             _log.info(
                 "pod %s was not evicted: %s", pod.key, error.message, extra={"cr": cr.name, "node": pod.spec.node_name}
@@ -124,10 +123,6 @@ class EvictionWrites:
             grace_period_seconds=eviction.grace_seconds,
         )
 
-    def _refuse(
-        self, memory: WriteMemory, held: WriteKey, text: str, reason: str, pace: Doubling, budget: str = ""
-    ) -> float:
+    def _refuse(self, memory: WriteMemory, held: WriteKey, text: str, reason: str, pace: Doubling) -> float:
         now = self._clock.now().timestamp()
-        return memory.answers.refuse(
-            held, text=text, reason=reason, now=now, monotonic=anyio.current_time(), pace=pace, budget=budget
-        )
+        return memory.answers.refuse(held, text=text, reason=reason, now=now, monotonic=anyio.current_time(), pace=pace)

@@ -40,13 +40,12 @@ class Answers:
         monotonic: float,
         pace: Doubling,
         passing: bool = False,
-        budget: str = "",
     ) -> float:
         """Record a rejected write, and return the seconds until it may be retried."""
         before = self._held.get(key)
         count = before.answer.count + 1 if before is not None else 1
         delay = pace.after(count)
-        self._held[key] = _Held(Answer(text, now, count, reason, passing, budget), monotonic + delay)
+        self._held[key] = _Held(Answer(text, now, count, reason, passing), monotonic + delay)
         return delay
 
     def accepted(self, key: WriteKey) -> None:

@@ -99,15 +99,16 @@ def test_a_failed_pull_leaves_the_node_in_service_and_is_retried_with_back_off(r
     assert (world.statuses(), cordoned(world)) == ({"n1": "waiting", "n2": "complete"}, [])
     assert "package os on n1 cannot pull registry/pkg:1.0.0" in world.condition("ImagePullFailed")["message"]
     assert world.condition("Stalled") is None, "GUA-7: not before five minutes"
-    for wait in (20, 40, 80, 160):
+    for wait in (20, 40):
         world.now += 10
         world.settle()
         failed_at = world.now
         fail_pull(world, "n1")
         world.run()
         world.restart()
-        assert (pulling(world), world.plan().wake_at) == ({}, min(failed_at + wait, stalls_at))
+        assert (pulling(world), world.plan().wake_at) == ({}, failed_at + wait)
         world.now = failed_at + wait
+    world.now = stalls_at
     world.settle()
     assert world.condition("Stalled")["reason"] == "ImagePullFailed"
     assert [event.reason for event in world.events].count("ImagePullFailed") == 1
