@@ -153,7 +153,9 @@ def _progress(
     PodDisruptionBudgets do not allow the reboot.
     """
     config, shown = scope.spec.drain_config, _shown(scope, node)
-    earlier = {pod.key for pod in selected if (old := _answer(pod, config, snapshot)) and old.at < seconds(start)}
+    earlier = {
+        pod.key for pod in selected if (old := _answer(pod, config, snapshot)) and old.at < min(seconds(start), now)
+    }
     blockers = [found for pod in selected if (found := blocker(pod, config)) is not None]
     running = [pod for pod in selected if pod.metadata.deletion_timestamp is None]
     tried = (pod for pod in running if pod.key not in earlier)
