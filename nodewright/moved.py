@@ -187,6 +187,7 @@ MOVED = {
     "nodewright.simulator.ledger": "controller_runtime.testing.ledger",
     "nodewright.simulator.outcome:of_any_node": "nodewright.node_texts:of_any_node",
     "nodewright.simulator.rules": "controller_runtime.testing.rules",
+    "nodewright.simulator.simulation_run:BOOT_SECONDS": "nodewright.simulator.durations:BOOT_SECONDS",
     "nodewright.simulator.virtual_time": "controller_runtime.testing.virtual_time",
     "nodewright.simulator.workload_pods": "controller_runtime.testing.workload_pods",
 }

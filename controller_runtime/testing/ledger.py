@@ -44,6 +44,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     container: str = ""
     attempt: int = 0
     outcome: str = ""
+    message: str = ""
 
 
 class Ledger:

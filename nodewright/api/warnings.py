@@ -14,7 +14,7 @@ from nodewright.api.deployment_policy import DeploymentPolicySpec, PolicyDefault
 from nodewright.api.health_validation import health_warnings
 from nodewright.api.hooks import hook_warnings
 from nodewright.api.instants import NOT_AN_INSTANT, parse_instant
-from nodewright.api.keys import PREFIX, URGENT_UNTIL
+from nodewright.api.keys import GROUP, PREFIX, URGENT_UNTIL
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, Sequencing
 from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import has_build_metadata
@@ -44,6 +44,8 @@ class WarningSettings:
     """Whether `JOB_STAGE_TIMEOUT` sets a timeout for stages."""
     hook_endpoints: Callable[[], Collection[str]] | None = None
     """A function that returns the endpoint names in `HOOK_ENDPOINTS_FILE`. Only the operator sets this field."""
+    taint_key: str = GROUP
+    """The key of `RUNTIME_REQUIRED_TAINT`."""
 
 
 def warn_nodewright(

@@ -25,14 +25,13 @@ from nodewright.cli.output.simulation_text import Lines, LiveTable, print_line, 
 from nodewright.manifests.reader import ManifestError, Manifests, read_manifests, read_text
 from nodewright.simulator.busy_pods import with_busy_pods
 from nodewright.simulator.console import PlainConsole
-from nodewright.simulator.durations import STAGES, Durations, parse_stage_duration
+from nodewright.simulator.durations import Durations, parse_durations
 from nodewright.simulator.health_rules import HealthRule, parse_health_rule
 from nodewright.simulator.later_manifests import Later, read_later
 from nodewright.simulator.made_nodes import MadeNodes, NodesError, make_nodes, read_nodes
 from nodewright.simulator.made_pods import MadePods, PodsError, make_pods, read_pods
 from nodewright.simulator.policy_nodes import parse_domains, policy_notes, with_policy_labels
 from nodewright.simulator.report import render
-from nodewright.simulator.simulated_health import health_notes
 from nodewright.simulator.simulation_run import Played, Request, play
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.words import counted, printable
@@ -134,14 +133,7 @@ def play_before(console: Console, request: Request, *, live: bool, verbose: bool
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(_PrintableFormatter("%(name)s: %(message)s"))
     logging.basicConfig(handlers=[handler], level=logging.INFO if verbose else logging.CRITICAL)
-    later = (note for each in request.later for note in each.manifests.notes)
-    for note in (
-        *request.manifests.notes,
-        *later,
-        *request.nodes.notes,
-        *request.pods.notes,
-        *health_notes(request.manifests.nodewrights),
-    ):
+    for note in request.notes:
         print_line(console, f"Note: {note}", style="dim")
     began = time.monotonic()
     listener = LiveTable(console, TimeLeft(request.manifests.nodewrights)) if live else Lines(console)
@@ -306,7 +298,6 @@ def _rules(options: Options) -> tuple[list[Rule], list[HealthRule]]:
 
 def _durations(options: Options) -> Durations:
     try:
-        given = dict(parse_stage_duration(text) for text in options.durations)
+        return parse_durations(options.durations, seed=options.seed)
     except ValueError as error:
         raise UsageError(f"--duration: {error}") from error
-    return Durations(options.seed, {**STAGES, **given})

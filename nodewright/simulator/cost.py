@@ -3,6 +3,7 @@
 It also suggests settings that would shorten the cordons or the rollout.
 """
 
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
@@ -12,11 +13,18 @@ from nodewright.api.hooks import When
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.workloads import BusyNodes, Pacing
 from nodewright.model.reason import Code
-from nodewright.simulator.timeline import Timeline, Track
+from nodewright.simulator.timeline import Saying, Timeline, Track
 
 FAR: Final = 1.2
 """A setting is suggested when an actual duration is at least this many times the ideal duration."""
 _IN_PROGRESS: Final = "in_progress"
+_PLANNED: Final = frozenset({
+    Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.BUDGET_ZERO, Code.PREDECESSOR,
+    Code.APPROVAL_REQUIRED, Code.HOOK_DENIED, Code.PAUSED, Code.DISABLED, Code.NODES_BUSY,
+})  # fmt: skip
+"""The waits that the user asked for."""
+_IDLE_SECONDS: Final = 60.0
+"""A longer time without work or a recorded reason counts as planned. A real cluster keeps no record of past waits."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +36,8 @@ class Cost:
     most_out_of_service: int = 0
     ideal: float = 0.0
     advice: tuple[str, ...] = ()
+    planned_wait: float = 0.0
+    """The part of `ideal` that comes from waits that the user asked for."""
 
     def to_plain(self) -> dict[str, Any]:
         """Return the cost as JSON values."""
@@ -69,10 +79,15 @@ def cost_of(
             took, ideal = _batched(compartments[slowest], budgets[slowest], now), max(ideals.values())
             advice += _on_pacing(spec, took, ideal)
         advice += _on_cordons(spec, tracks, timeline, out_of_service)
+    work = max(ideals.values(), default=0.0)
+    whole = max((ideals[key] + _planned_wait(compartments[key], budgets[key]) for key in ideals), default=0.0)
+    whole = max([whole, *map(_earliest_end, tracks)])
+    whole = max(work, min(whole, max((track.last.at for track in tracks), default=0.0))) if work else 0.0
     return Cost(
         out_of_service=out_of_service,
         most_out_of_service=max(accumulate(step for _, step in steps), default=0),
-        ideal=max(ideals.values(), default=0.0),
+        ideal=whole,
+        planned_wait=whole - work,
         advice=tuple(advice),
     )
 
@@ -98,6 +113,39 @@ def _seconds(track: Track, now: float, code: Code | None = None) -> float:
 def _ideal(tracks: Iterable[Track], budget: int, now: float) -> float:
     own = [_seconds(track, now) for track in tracks]
     return max(sum(own) / budget, *own)
+
+
+def _planned_wait(tracks: Iterable[Track], budget: int) -> float:
+    """Return the time that planned waits add to the ideal, by the share of the budget that they leave unused."""
+    changes: defaultdict[float, Counter[str]] = defaultdict(Counter)
+    for track in tracks:
+        for before, saying in pairwise([Saying(0.0, "unknown"), *track.sayings]):
+            changes[saying.at][_activity(before)] -= 1
+            changes[saying.at][_activity(saying)] += 1
+    total, nodes = 0.0, Counter[str]()
+    for start, end in pairwise(sorted({0.0, *changes})):
+        nodes.update(changes[start])
+        is_idle = not nodes[_IN_PROGRESS] and not nodes["held"] and end - start > _IDLE_SECONDS
+        if nodes["planned"] or is_idle:
+            total += (end - start) * max(0.0, 1 - nodes[_IN_PROGRESS] / budget)
+    return total
+
+
+def _earliest_end(track: Track) -> float:
+    """Return when the node would have finished if it had started as soon as its last planned wait ended."""
+    end = 0.0
+    for saying, later in pairwise(track.sayings):
+        if saying.status == _IN_PROGRESS:
+            end += later.at - saying.at
+        elif saying.code in _PLANNED:
+            end = later.at
+    return end
+
+
+def _activity(saying: Saying) -> str:
+    if saying.status == _IN_PROGRESS:
+        return _IN_PROGRESS
+    return "planned" if saying.code in _PLANNED else "held" if saying.code else ""
 
 
 def _batched(tracks: Iterable[Track], budget: int, now: float) -> float:

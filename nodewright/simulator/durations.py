@@ -7,12 +7,12 @@ durations on other nodes. Each node also has its own speed factor. The kubelets 
 
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
 from controller_runtime.testing.rules import Step
-from nodewright.api.durations import SECOND, DurationError, parse_duration
+from nodewright.api.durations import SECOND, DurationError, format_duration, parse_duration
 from nodewright.api.status import Stage
 
 Range = tuple[float, float]
@@ -27,6 +27,9 @@ STAGES: Final[Mapping[str, Range]] = {
     Stage.UNINSTALL_INTERRUPT: (5.0, 20.0),
 }
 """For each stage, the range of durations of the container that does the stage's work."""
+BOOT_SECONDS: Final = 90.0
+"""How long a node is down in a reboot. It adds to the default time of an interrupt, and is part of a given time."""
+_INTERRUPTS: Final = frozenset({Stage.INTERRUPT, Stage.UNINSTALL_INTERRUPT})
 PULL: Final = "pull"
 """The name that stands in for a stage when setting the duration of an image pull. By default, pulls are instant."""
 OTHERS: Final = 0.0
@@ -46,12 +49,34 @@ class Durations:
 
     seed: int = 0
     stages: Mapping[str, Range] = field(default_factory=lambda: STAGES)
+    given: frozenset[str] = frozenset()
+    """The stages whose duration the user has set."""
+    _rebooting: set[str] = field(default_factory=set, init=False, compare=False)
+    """The Jobs that have requested a reboot."""
 
     def __call__(self, step: Step) -> float:
         """How long this container runs."""
         if not step.work or step.stage not in self.stages:
             return OTHERS
-        return self._seconds(step.stage, step.node, step.job, step.container, str(step.attempt))
+        seconds = self._seconds(step.stage, step.node, step.job, step.container, str(step.attempt))
+        if step.reboots:
+            self._rebooting.add(step.job)
+            return seconds - self.boot_seconds if step.stage in self.given else seconds
+        return OTHERS if step.job in self._rebooting else seconds  # after the boot, the agent only compares boot IDs
+
+    @property
+    def boot_seconds(self) -> float:
+        """How long a node is down in a reboot."""
+        return min([BOOT_SECONDS, *(self.stages[stage][0] for stage in self.given & _INTERRUPTS)])
+
+    def described(self, stages: Iterable[str]) -> str:
+        """Say which times the simulation assumes for these stages and for pulls, in the syntax of `--duration`."""
+        parts = []
+        for stage in dict.fromkeys([*stages, PULL]):
+            limits = dict.fromkeys(self.stages.get(stage, (OTHERS, OTHERS)))
+            boot = f" (plus {self.boot_seconds:g}s for a reboot)" if stage in _INTERRUPTS - self.given else ""
+            parts.append(f"{stage}={'-'.join(format_duration(round(each * SECOND)) for each in limits)}{boot}")
+        return f"Assumed times: {', '.join(parts)}. Set your own with --duration."
 
     @property
     def has_slow_pulls(self) -> bool:
@@ -73,6 +98,12 @@ class Durations:
     def _draw(self, *parts: str) -> float:
         text = "/".join((str(self.seed), *parts))
         return int.from_bytes(hashlib.blake2b(text.encode(), digest_size=8).digest(), "big") / 2**64
+
+
+def parse_durations(texts: Iterable[str], *, seed: int = 0) -> Durations:
+    """Return the default durations, overridden by `--duration` options. Raises ValueError for an invalid option."""
+    given = dict(map(parse_stage_duration, texts))
+    return Durations(seed, {**STAGES, **given}, frozenset(given))
 
 
 def parse_stage_duration(text: str) -> tuple[str, Range]:

@@ -102,6 +102,11 @@ class Applying:
             raise ManifestError(document.told("", f"the API server would reject it: {message}"))
         self._last[document.kind, document.name] = document.fields["metadata"]
 
+    def nodes(self) -> list[Node]:
+        """Return the simulated nodes, as they are now."""
+        answer = self._server.handle(ApiRequest(method="GET", path=NODE.path()))
+        return msgspec.json.decode(answer.body, type=_Nodes).items
+
     def _check_uninstalls(self, document: Document, live: Mapping[str, Any]) -> None:
         """Reject a spec change that is not allowed while a package is still installed on nodes (ADM-18).
 
@@ -112,8 +117,7 @@ class Applying:
         before, after = (parse_nodewright_spec(spec) for spec in (live, document.fields.get("spec") or {}))
         if not isinstance(before, NodeWrightSpec) or not isinstance(after, NodeWrightSpec):
             return
-        answer = self._server.handle(ApiRequest(method="GET", path=NODE.path()))
-        nodes = {node.name: node for node in msgspec.json.decode(answer.body, type=_Nodes).items}
+        nodes = {node.name: node for node in self.nodes()}
         held = holders(document.name, nodes.values())
         faults = [
             document.told(fault.path, f"admission would reject it: {fault}")

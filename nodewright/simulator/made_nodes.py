@@ -44,6 +44,7 @@ class MadeNodes:
     notes: tuple[str, ...] = ()
     silent: frozenset[str] = field(default_factory=frozenset)
     """The nodes that were not Ready in the real cluster. No kubelet is simulated for them."""
+    are_imported: bool = False
 
     @property
     def names(self) -> list[str]:
@@ -117,7 +118,7 @@ def read_nodes(text: str) -> MadeNodes:
         notes.append(f"the operator resumes from the NodeWright annotations on {counted(carried, 'node')}")
     if silent:
         notes.append(f"nothing runs on nodes that are not Ready: {shortened(sorted(silent), 5)}")
-    return MadeNodes(tuple(items), tuple(notes), frozenset(silent))
+    return MadeNodes(tuple(items), tuple(notes), frozenset(silent), are_imported=True)
 
 
 def _check_shape(name: str, raw: Mapping[str, Any]) -> None:

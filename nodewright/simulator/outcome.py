@@ -57,6 +57,7 @@ class Failure:
     attempts: int
     nodes: tuple[str, ...]
     """The nodes on which the attempts failed, in the order of their first failure."""
+    message: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,6 +134,10 @@ class Outcome:
     """The `--fail` rules that matched nothing."""
     schedule: Schedule | None = None
     """The rollout's dates, windows and domains. None if there is neither a start time nor a MaintenancePolicy."""
+    warnings: tuple[str, ...] = ()
+    """The admission warnings about the manifests, and the reboots that were not confirmed."""
+    assumed: str = ""
+    """The stage durations that a simulation assumed, as a sentence."""
 
     @property
     def succeeded(self) -> bool:
@@ -158,6 +163,8 @@ class Outcome:
             "virtualSeconds": round(self.seconds, 1),
             **(self.schedule.to_plain(self.finished_at) if self.schedule else {}),
             "notes": list(self.notes),
+            "warnings": list(self.warnings),
+            "assumedTimes": self.assumed,
             "unusedRules": list(self.unused_rules),
             "applied": [{"atSeconds": round(at, 1), "file": file} for at, file in self.edits],
             "nodewrights": [_plain(cr) for cr in self.crs],
@@ -207,6 +214,7 @@ def _plain(cr: CrOutcome) -> dict[str, Any]:
                 "version": failure.version,
                 "stage": failure.stage,
                 "outcome": failure.outcome,
+                **({"message": failure.message} if failure.message else {}),
                 "attempts": failure.attempts,
                 "nodes": list(failure.nodes),
             }
@@ -313,19 +321,20 @@ def _figures(spans: Iterable[Span]) -> Iterable[StageFigures]:
 
 def _failures(spans: Iterable[Span]) -> Iterable[Failure]:
     """Group the failed attempts. The groups with the most nodes come first."""
-    groups: dict[tuple[str, str, str, str], list[Span]] = {}
+    groups: dict[tuple[str, str, str, str, str], list[Span]] = {}
     for span in sorted((member for member in spans if member.failed), key=lambda member: (member.start, member.node)):
-        groups.setdefault((span.package, span.version, span.stage, span.outcome), []).append(span)
+        groups.setdefault((span.package, span.version, span.stage, span.outcome, span.message), []).append(span)
     found = [
         Failure(
             package=package,
             version=version,
             stage=stage,
             outcome=outcome,
+            message=message,
             attempts=sum(1 + member.omitted for member in members),
             nodes=tuple(dict.fromkeys(member.node for member in members)),
         )
-        for (package, version, stage, outcome), members in groups.items()
+        for (package, version, stage, outcome, message), members in groups.items()
     ]
     return sorted(found, key=lambda member: -len(member.nodes))
 

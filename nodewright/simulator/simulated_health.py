@@ -25,6 +25,7 @@ from nodewright.model.snapshot import Snapshot
 from nodewright.model.times import rfc3339
 from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import Harm, HealthRule
+from nodewright.words import counted
 
 AMOUNT: Final = "8"
 """The amount of an allocatable resource that a node gets if a health check needs it and the node reports none."""
@@ -43,10 +44,24 @@ def health_notes(specs: Mapping[str, NodeWrightSpec]) -> tuple[str, ...]:
     return tuple(notes)
 
 
+def resource_notes(items: Sequence[Mapping[str, Any]], specs: Iterable[NodeWrightSpec]) -> Iterator[str]:
+    """Yield a note for each resource that `with_resources` adds to any of the Nodes (GUA-4)."""
+    for resource in _checked_resources(specs):
+        if lacking := sum(resource not in (item.get("status", {}).get("allocatable") or {}) for item in items):
+            yield (
+                f"the simulation assumes {AMOUNT} {resource} on {counted(lacking, 'node')} without that resource; "
+                "check that your real nodes report it under this name"
+            )
+
+
+def _checked_resources(specs: Iterable[NodeWrightSpec]) -> list[str]:
+    checks = (check for spec in specs if spec.health is not None for check in spec.health.checks)
+    return sorted({check.allocatable for check in checks if check.allocatable})
+
+
 def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> Mapping[str, Any]:
     """Return the Node, adding a default amount of each resource that a health check needs and the Node lacks."""
-    checks = (check for spec in specs if spec.health is not None for check in spec.health.checks)
-    amounts = {check.allocatable: AMOUNT for check in checks if check.allocatable}
+    amounts = dict.fromkeys(_checked_resources(specs), AMOUNT)
     if not amounts:
         return item
     status = dict(item.get("status") or {})

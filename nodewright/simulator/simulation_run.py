@@ -20,18 +20,21 @@ from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.manifests.reader import ManifestError, Manifests
 from nodewright.model.maintenance import nodes_that_go_together
+from nodewright.model.objects import Node
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
 from nodewright.simulator.durations import Durations
 from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import HealthRule
 from nodewright.simulator.later_manifests import Applying, Later
+from nodewright.simulator.limits import LONGEST_WAIT, check_waits
 from nodewright.simulator.made_nodes import MadeNodes
 from nodewright.simulator.made_pods import MadePods
 from nodewright.simulator.outcome import CrOutcome, Ending, Outcome, budget_outcomes, cr_outcome
 from nodewright.simulator.schedule import schedule_of
-from nodewright.simulator.simulated_health import SimulatedHealth, health_notes, with_resources
+from nodewright.simulator.simulated_health import SimulatedHealth, health_notes, resource_notes, with_resources
 from nodewright.simulator.simulated_operator import real_operator
+from nodewright.simulator.simulated_warnings import AdmissionWarnings, UnconfirmedReboots
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads
 from nodewright.simulator.timeline import Batch, Saying, Span, Timeline, TimelineLedger
 
@@ -58,7 +61,6 @@ FUTILE_OPENINGS: Final = 3
 A successful stage on any node resets the count.
 """
 _HELD_BY_PODS: Final = (Code.NODES_BUSY, Code.PROTECTED_PODS, Code.DRAIN_BLOCKED, Code.DRAIN_TIMEOUT)
-BOOT_SECONDS: Final = 90.0
 SETTLE_SECONDS: Final = 5.0
 """How long workload pods get to start before the operator starts.
 
@@ -88,6 +90,29 @@ class Request:
     """
     start: float | None = None
     """When the rollout starts, in seconds since the epoch."""
+    is_reviewed: bool = False
+    """Whether the caller has already shown the admission warnings about `manifests`."""
+
+    @property
+    def all_manifests(self) -> list[Manifests]:
+        """The first manifests, then those of `--then`."""
+        return [self.manifests, *(each.manifests for each in self.later)]
+
+    @property
+    def specs(self) -> list[NodeWrightSpec]:
+        """Every version of every NodeWright."""
+        return [spec for each in self.all_manifests for spec in each.nodewrights.values()]
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """What the simulation skips or assumes."""
+        return (
+            *(note for each in self.all_manifests for note in each.notes),
+            *self.nodes.notes,
+            *self.pods.notes,
+            *dict.fromkeys(note for each in self.all_manifests for note in health_notes(each.nodewrights)),
+            *resource_notes(self.nodes.items, self.specs),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,9 +149,11 @@ def play(request: Request, listener: Listener) -> Played:
     """Run the simulation to its end and return the result.
 
     Raises:
-        ManifestError: the API server rejects an object.
+        ManifestError: the API server rejects an object, or a wait is too long to simulate.
         OSError: the listener cannot write.
     """
+    if request.within is None:
+        check_waits(request.all_manifests, request.durations)
 
     async def main() -> Played:
         return await _Simulation(request, listener).run()
@@ -178,25 +205,29 @@ class _Simulation:
                 step_of=request.durations,
                 pull_of=request.durations.pull if request.durations.has_slow_pulls else None,
                 look_seconds=0.0,
-                boot_seconds=BOOT_SECONDS,
+                boot_seconds=request.durations.boot_seconds,
             ),
             ledger=TimelineLedger(self._timeline, lambda span: listener.ended(self._now(), span)),
             all_namespaces=bool(request.pods.pods),
         )
         self._health = SimulatedHealth(self._cluster, self._nodewrights, request.health_rules)
+        self._admission = AdmissionWarnings()
+        self._unconfirmed = UnconfirmedReboots()
 
     def _now(self) -> float:
         return self._loop.time() - self._began
 
     async def run(self) -> Played:
         nodes = self._request.nodes
-        later = (spec for each in self._request.later for spec in each.manifests.nodewrights.values())
-        specs = [*self._nodewrights.values(), *later]
+        items = [with_resources(item, self._request.specs) for item in nodes.items]
+        if not self._request.is_reviewed:
+            known = msgspec.convert(nodes.items if nodes.are_imported else items, list[Node])
+            self._admission.review(self._request.manifests, known)
         if self._request.start is not None:
             self._cluster.clock.offset = self._request.start - PRELUDE_SECONDS - EPOCH
         async with self._cluster as cluster:
-            for item in nodes.items:
-                self._load_node(with_resources(item, specs))
+            for item in items:
+                self._load_node(item)
             workloads = self._load_pods()
             await cluster.start(nodes=[name for name in nodes.names if name not in nodes.silent])
             if workloads is not None:
@@ -208,7 +239,9 @@ class _Simulation:
             self._timeline.start(self._epoch)
             self._load_manifests()
             self._listener.began(self._timeline)
-            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._health.added_to))
+            operator = cluster.start_operator(
+                real_operator(cluster.namespace, self._passed, self._health.added_to, events=self._unconfirmed)
+            )
             if workloads is not None:
                 cluster.run(workloads.run(), "workloads")
             if self._left:
@@ -264,6 +297,7 @@ class _Simulation:
         applying = Applying(self._cluster.server, self._request.manifests.documents)
         for later in self._request.later:
             await asyncio.sleep(max(0.0, later.at - self._now()))
+            self._admission.review(later.manifests, applying.nodes())
             for document in later.manifests.documents:
                 applying.apply(document)
             self._nodewrights.update(later.manifests.nodewrights)
@@ -338,7 +372,7 @@ class _Simulation:
         # `patience` covers the longest stage, so a running stage never counts as stalled, even without a timeout.
         await asyncio.sleep(OFF_BEAT_SECONDS)
         longest = max((high for _, high in self._request.durations.stages.values()), default=0.0)
-        patience = HANGING_SECONDS + self._longest_timeout() + longest + self._longest_health()
+        patience = HANGING_SECONDS + min(self._longest_timeout(), LONGEST_WAIT) + longest + self._longest_health()
         opened = 0.0
         while True:
             await asyncio.sleep(LOOK_SECONDS)
@@ -354,6 +388,8 @@ class _Simulation:
             if opening is not None:
                 opened = opening
                 self._skip_to(opening)
+            elif self._left and self._all_complete():
+                self._skip_to(self._request.later[-self._left].at)
             if self._left or opening is not None:
                 continue
             still = now - timeline.changed_at
@@ -417,13 +453,11 @@ class _Simulation:
         return max((p.stage_timeout_seconds or 0.0 for p in packages), default=0.0)
 
     def _longest_health(self) -> float:
-        later = (spec for each in self._request.later for spec in each.manifests.nodewrights.values())
-        checked = (spec.health for spec in (*self._nodewrights.values(), *later) if spec.health is not None)
+        checked = (spec.health for spec in self._request.specs if spec.health is not None)
         return max((each.timeout_seconds + each.stable_seconds + each.soak_seconds for each in checked), default=0.0)
 
     def _outcome(self, ending: Ending) -> Outcome:
         kubelets = self._cluster.kubelets
-        later = (note for each in self._request.later for note in each.manifests.notes)
         unused = [] if kubelets is None else kubelets.never_applied()
         labels = {item["metadata"]["name"]: item["metadata"]["labels"] for item in self._request.nodes.items}
         together = nodes_that_go_together(self._history[-1][1], labels)
@@ -443,12 +477,8 @@ class _Simulation:
                 self._history, labels, self._timeline, start=self._request.start, end=self._timeline.changed_at
             ),
             edits=tuple(self._timeline.edits),
-            notes=(
-                *self._request.manifests.notes,
-                *later,
-                *self._request.nodes.notes,
-                *self._request.pods.notes,
-                *health_notes(self._nodewrights),
-            ),
+            notes=self._request.notes,
+            warnings=(*dict.fromkeys(self._admission.found), *self._unconfirmed.warnings()),
+            assumed=self._request.durations.described(each.stage for cr in crs for each in cr.stages),
             unused_rules=(*(rule.text for rule in unused), *self._health.never_applied()),
         )

@@ -38,6 +38,8 @@ class Span:
     containers: int = 0
     omitted: int = 0
     """How many earlier attempts of the same Job failed but have no `Span`, because their pods were deleted."""
+    message: str = ""
+    """The termination message of the container that failed."""
 
     @property
     def failed(self) -> bool:
@@ -173,7 +175,7 @@ class Timeline:
             case _:
                 span.end = at
                 if not span.failed:
-                    span.outcome = entry.outcome
+                    span.outcome, span.message = entry.outcome, entry.message
         if entry.event is Event.START:
             return None
         if span.outcome == LOST and "interrupt" in span.stage:

@@ -435,5 +435,6 @@ class Kubelets:
                 container="" if container is None else container.spec.name,
                 attempt=run.earlier_attempts + 1 if container is None else container.attempt,
                 outcome=outcome,
+                message=container.outcome.message if container and outcome.startswith("failed") else "",
             )
         )

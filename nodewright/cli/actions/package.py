@@ -14,7 +14,7 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Table
-from nodewright.model.node_state import Entry, Malformed, Stage, to_fields
+from nodewright.model.node_state import Entry, Malformed, Stage, State, to_fields
 from nodewright.model.objects import Job, Node
 from nodewright.operator.caches import api_resources as resources
 from nodewright.words import counted
@@ -31,34 +31,57 @@ _COLUMNS = (
     Column("SHA", wide=True),
     Column("JOB", wide=True),
 )
+_VERSIONS = (Column("INSTALLED"), Column("WANTED"))
 
 
 async def show_status(session: Session, package: str, name: str, wanted: Sequence[str]) -> int:
-    """Show the package's state on each node, with one row for each version in the node state.
+    """Show the package's state on each node.
 
-    A node that has no entry for the package gets one row without a version.
+    The table has one row for each node. While any node records another version than the spec, it also shows the
+    installed and the wanted version. JSON and YAML have one item for each version in the node state.
     """
     cr = known(await session.nodewright(name))
     nodes = await session.nodes()
     nodes = chosen(nodes, wanted) if wanted else [n for n in nodes if cr.selects(n) or name in touched_by(n)]
     _check_package(cr, package, nodes)
     jobs = await _jobs(session, name) if session.flags.output is not Output.TABLE else []
-    table = Table(_COLUMNS)
-    for node in nodes:
-        on = OnNode(node, name, cr.spec)
-        entries = [entry for entry in on.entries if entry.name == package]
+    spec = cr.spec.packages.get(package)
+    is_leaving = spec is not None and spec.uninstall.enabled and spec.uninstall.apply
+    version = None if spec is None else spec.version
+    states = [OnNode(node, name, cr.spec) for node in nodes]
+    differs = any(entry.name == package and entry.version != version for on in states for entry in on.entries)
+    table = Table((*_COLUMNS, *_VERSIONS) if differs else _COLUMNS)
+    for on in states:
+        node, entries = on.node, [entry for entry in on.entries if entry.name == package]
+        versions = (_installed(entries, version), None if is_leaving else version) if differs else ()
+        if session.flags.output in (Output.TABLE, Output.WIDE):
+            entries = sorted(entries, key=lambda entry: _relevance(entry, version))[-1:]
         for entry in entries:
-            _add(table, node, entry, _job_of(entry, node, jobs))
-        state = on.state
-        if not entries and package in cr.spec.packages:
-            malformed = f"malformed: {state.message}" if isinstance(state, Malformed) else None
+            _add(table, node, entry, _job_of(entry, node, jobs), versions)
+        if not entries and spec is not None:
+            malformed = f"malformed: {on.state.message}" if isinstance(on.state, Malformed) else None
             item = {"node": node.name, "package": package, "version": None, "stage": None, "state": malformed}
-            uninstall = cr.spec.packages[package].uninstall
-            shown = malformed or ("uninstalled" if uninstall.enabled and uninstall.apply else None)
-            row = (node.name, package, None, None, shown, None, None, None, None)
+            shown = malformed or ("uninstalled" if is_leaving else None)
+            row = (node.name, package, None, None, shown, None, None, None, None, *versions)
             table.add(row, item | {"restarts": 0}, f"node/{node.name}")
     session.printer.table(table, empty=f"NodeWright {name} selects no node")
     return 0
+
+
+def _relevance(entry: Entry, wanted: str | None) -> tuple[bool, bool, bool, int]:
+    """Return a sort key that puts the entry with the node's current work last."""
+    return entry.state is not State.UNKNOWN, entry.stage.is_uninstall, entry.version == wanted, entry.generation
+
+
+def _installed(entries: Sequence[Entry], wanted: str | None) -> str | None:
+    """Return the version whose apply or upgrade succeeded last. Markers do not count (CHG-6)."""
+    applied = [
+        entry
+        for entry in entries
+        if entry.state is not State.UNKNOWN
+        and (entry.stage not in (Stage.APPLY, Stage.UPGRADE) or entry.state is State.COMPLETE)
+    ]
+    return max(applied, key=lambda entry: (entry.generation, entry.version == wanted)).version if applied else None
 
 
 def _check_package(cr: Known, package: str, nodes: Sequence[Node]) -> None:
@@ -98,12 +121,13 @@ def _job_of(entry: Entry, node: Node, jobs: Sequence[Job]) -> str | None:
     return next((job.metadata.name for job, claim in at_stage if claim.package == label), None)
 
 
-def _add(table: Table, node: Node, entry: Entry, job: str | None) -> None:
-    row = (node.name, entry.name, entry.version, entry.stage.value, entry.state.value, entry.restarts)
+def _add(table: Table, node: Node, entry: Entry, job: str | None, versions: Sequence[str | None]) -> None:
+    state = entry.state.value if entry.begun else "waiting"
+    row = (node.name, entry.name, entry.version, entry.stage.value, state, entry.restarts)
     item: dict[str, Any] = {"node": node.name, "package": entry.name, **_plain(entry), "restarts": entry.restarts}
     if job is not None:
         item["job"] = job
-    table.add((*row, entry.image, entry.container_sha, job), item, f"node/{node.name}")
+    table.add((*row, entry.image, entry.container_sha, job, *versions), item, f"node/{node.name}")
 
 
 def _plain(entry: Entry) -> Mapping[str, Any]:

@@ -73,6 +73,8 @@ class Sight:
     """Whether `JOB_STAGE_TIMEOUT` is in effect. Admission warns about stages that have no timeout (ADM-20)."""
     hooks_allow: bool = False
     """Whether to assume that every hook allows the rollout, whatever the NodeWright's status reports (HOK-8)."""
+    taint_key: str = keys.GROUP
+    """The key of `RUNTIME_REQUIRED_TAINT`."""
 
     def cr(self, name: str) -> CR | None:
         """Return the named NodeWright, parsed as the operator parses it."""
@@ -181,7 +183,7 @@ async def look(session: Session, name: str, proposed: NodeWrightSpec | None = No
     snapshots = Snapshots(stores, catalog, pods, await _reboots(session, catalog.cr(name), stores, pods))
     engine = Engine(settings, at_leisure=True)
     is_bounded = settings.stage_timeout is not None
-    return Sight(stores, catalog, snapshots, engine, time.time(), is_bounded)
+    return Sight(stores, catalog, snapshots, engine, time.time(), is_bounded, taint_key=settings.taint_key)
 
 
 async def listed(

@@ -4,6 +4,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from nodewright.cli.commands.simulate import StageDurations
 from nodewright.cli.flags import NodeWrightName, PluginCommand, bare_name, flags_of
 
 _PAGE: Final = ".html"
@@ -47,6 +48,7 @@ def plan(
             help="Also estimate times by simulating the rollout on a copy of the cluster's nodes and pods.",
         ),
     ] = False,
+    duration: StageDurations = None,
 ) -> None:
     """Preview the rollout that applying a manifest would start.
 
@@ -60,8 +62,15 @@ def plan(
 
     if simulate:
         from nodewright.cli.preview import plan_simulate as rehearsal
+        from nodewright.simulator.durations import parse_durations
 
-        rehearsal.show(flags_of(context), files)
+        try:
+            durations = parse_durations(duration or ())
+        except ValueError as error:
+            raise typer.BadParameter(str(error), param_hint="--duration") from None
+        rehearsal.show(flags_of(context), files, durations)
+    elif duration:
+        raise typer.BadParameter("it applies only to a simulation; add --simulate", param_hint="--duration")
     else:
         run(flags_of(context), lambda session: foresight.show(session, files))
 

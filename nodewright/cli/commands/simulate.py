@@ -20,6 +20,17 @@ class OutputFormat(StrEnum):
     YAML = "yaml"
 
 
+StageDurations = Annotated[
+    list[str] | None,
+    typer.Option(
+        help="How long a simulated stage or image pull takes, such as apply=30s-90s or pull=2m. "
+        "The time of interrupt includes the reboot. Repeatable.",
+        show_default=False,
+        metavar="STAGE=LOW[-HIGH]",
+    ),
+]
+
+
 def simulate(
     context: typer.Context,
     files: Annotated[
@@ -85,14 +96,7 @@ def simulate(
             help="The random seed for durations, names and failures. The same seed gives the same rollout.", metavar="S"
         ),
     ] = 0,
-    duration: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="How long a stage or an image pull takes, such as apply=30s-90s or pull=2m. Repeatable.",
-            show_default=False,
-            metavar="STAGE=LOW[-HIGH]",
-        ),
-    ] = None,
+    duration: StageDurations = None,
     within_hours: Annotated[
         float | None,
         typer.Option(help="Stop after this many simulated hours.", show_default=False, metavar="H"),

@@ -277,6 +277,10 @@ def print_summary(console: Console, outcome: Outcome, *, wall: float) -> None:
     for rule in outcome.unused_rules:
         text = f"Note: --fail {rule} matched nothing; check the names in the rule"
         print_line(console, text, style="yellow")
+    for warning in outcome.warnings:
+        print_line(console, f"Warning: {warning}", style="yellow")
+    if outcome.assumed:
+        print_line(console, outcome.assumed, style="dim")
     took = span_of_time(outcome.seconds)
     if outcome.succeeded:
         head, style = f"Every node is complete: {took} simulated", "green"
@@ -377,7 +381,8 @@ def cost_lines(cr: CrOutcome) -> list[str]:
         hours, most = cost.out_of_service / 3600, counted(cost.most_out_of_service, "node")
         down = f"Out of service: {hours:.2f} node-hours, with a peak of {most} at the same time."
     ratio = f"; the rollout took {cr.finished_at / cost.ideal:.2f} times as long" if cr.finished_at else ""
-    return [down, f"Ideal duration for its budget: {span_of_time(cost.ideal)}{ratio}.", *cost.advice]
+    waits = f", including {span_of_time(cost.planned_wait)} of planned waiting" if cost.planned_wait >= 1 else ""
+    return [down, f"Ideal duration for its budget: {span_of_time(cost.ideal)}{waits}{ratio}.", *cost.advice]
 
 
 def _listed(sizes: Sequence[int]) -> str:
@@ -413,7 +418,7 @@ def _failure(each: Failure) -> str:
     """Describe one kind of failure: `drivers 2.0.0 apply failed (exit code 1): 4 attempts on node-0007`."""
     attempts = counted(each.attempts, "attempt")
     what = f"{each.package} {each.version} {each.stage} {how_it_ended(each.outcome)}"
-    return f"{what}: {attempts} on {shortened(each.nodes, SHOWN)}"
+    return f"{what}: {attempts} on {shortened(each.nodes, SHOWN)}{each.message and f': {each.message}'}"
 
 
 def _reasons(unfinished: Iterable[Unfinished]) -> Iterable[str]:

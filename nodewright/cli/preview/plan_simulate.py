@@ -7,6 +7,7 @@ to the cluster. The simulation has its own event loop and clock, so it starts af
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
@@ -28,6 +29,7 @@ from nodewright.cli.simulate import play_before, start_now
 from nodewright.manifests.reader import Document, ManifestError, check_documents, documents_in
 from nodewright.operator.caches import api_resources as resources
 from nodewright.simulator.console import PlainConsole
+from nodewright.simulator.durations import Durations
 from nodewright.simulator.made_nodes import MadeNodes, NodesError, read_nodes
 from nodewright.simulator.made_pods import MadePods, PodsError, read_pods
 from nodewright.simulator.simulation_run import Request
@@ -36,7 +38,7 @@ BUDGET: Final = Resource("policy", "v1", "poddisruptionbudgets", "PodDisruptionB
 _SHOWN: Final = (Output.JSON, Output.YAML)
 
 
-def show(flags: Flags, files: Sequence[str]) -> None:
+def show(flags: Flags, files: Sequence[str], durations: Durations | None = None) -> None:
     """Print the plan and the result of simulating it.
 
     Raises:
@@ -52,7 +54,8 @@ def show(flags: Flags, files: Sequence[str]) -> None:
         if documents is None or found is None:
             return 1
         foreseen.extend(found)
-        requests.append(await _request(session, documents))
+        request = await _request(session, documents)
+        requests.append(replace(request, durations=durations or Durations(), is_reviewed=True))
         return 0
 
     run(flags, read)

@@ -25,7 +25,8 @@ async def is_admitted(session: Session, sight: Sight, document: Document) -> boo
         """Do nothing: the stores are already filled."""
 
     cluster = ClusterReader(sight.stores, sight.catalog, session.client, synced=synced, clock=SystemClock())
-    validator = NodeWrightValidator(cluster, settings=WarningSettings(has_stage_timeout=sight.has_stage_timeout))
+    settings = WarningSettings(has_stage_timeout=sight.has_stage_timeout, taint_key=sight.taint_key)
+    validator = NodeWrightValidator(cluster, settings=settings)
     held = sight.stores.nodewrights.get(document.name)
     request = AdmissionRequest(
         uid="",

@@ -10,6 +10,7 @@ from controller_runtime.clock import Clock
 from controller_runtime.transport import NotFound, Resource
 from nodewright.api.keys import is_dns_subdomain
 from nodewright.model.objects import Node
+from nodewright.operator.admission.fleet import Fleet
 from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.informers import Stores
 from nodewright.operator.caches.snapshots import Catalog
@@ -55,6 +56,12 @@ class ClusterReader:
     def nodes(self) -> Mapping[str, Node]:
         """All nodes by name, as they are now."""
         return {node.name: node for node in self._stores.nodes.values()}
+
+    @property
+    def fleet(self) -> Fleet:
+        """The nodes and the valid policies, as they are now."""
+        policies = {name: each.spec for name, each in self._catalog.policies().items() if each.spec and not each.faults}
+        return Fleet(list(self._stores.nodes.values()), policies, self._catalog.maintenance())
 
     async def has_policy(self, name: str) -> bool:
         """Whether the DeploymentPolicy exists. If it is not in the cache, ask the API server.

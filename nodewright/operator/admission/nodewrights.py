@@ -14,6 +14,7 @@ from nodewright.api.validation import name_faults
 from nodewright.api.warnings import WarningSettings, warn_nodewright
 from nodewright.operator.admission.answers import answer
 from nodewright.operator.admission.cluster_reader import ClusterReader
+from nodewright.operator.admission.fleet_warnings import fleet_warnings
 from nodewright.operator.admission.spec_verdicts import Verdict
 from nodewright.operator.admission.uninstall_rules import holders, uninstall_warnings, update_faults
 
@@ -61,6 +62,9 @@ class NodeWrightValidator:
             if before is not None:
                 faults += update_faults(before, verdict.spec, held, nodes)
             warnings += uninstall_warnings(before, verdict.spec, held)
+        if not verdict.faults:
+            name = request.name or metadata.name
+            warnings += fleet_warnings(name, verdict.spec, before, self._cluster.fleet, self._settings)
         return answer(request, faults, warnings)
 
     async def _policy_faults(self, spec: NodeWrightSpec, before: NodeWrightSpec | None) -> list[Fault]:

@@ -53,7 +53,11 @@ def add_webhooks(
     cluster = ClusterReader(informers.stores, catalog, client, synced=synced, clock=clock)
     webhooks = Webhooks(metrics=metrics.webhooks)
     endpoints = Endpoints(settings.hook_endpoints_file)
-    warnings = WarningSettings(has_stage_timeout=settings.job_stage_timeout > 0, hook_endpoints=endpoints.names)
+    warnings = WarningSettings(
+        has_stage_timeout=settings.job_stage_timeout > 0,
+        hook_endpoints=endpoints.names,
+        taint_key=settings.runtime_required_taint.key,
+    )
     handlers.register(webhooks, cluster, settings=warnings)
     legacy.register(webhooks, kinds, settled=cluster.wait_settled)
     tls, place = ServerTls(), Place(server="webhooks", service=SERVICE, namespace=settings.namespace)

@@ -38,7 +38,7 @@ def page_of(data: Mapping[str, Any], *, live: bool = False) -> str:
     """
     title = str(data["title"])
     parts = files(__name__)
-    names = ("page.html", "page.css", "page.js", "live.js")
+    names = ("page.html", "page.css", "time_scale.js", "page.js", "live.js")
     text = {name: parts.joinpath(name).read_text(encoding="utf-8") for name in names}
     blob = msgspec.json.encode(data).decode()
     # Escape the characters that could end the script element.
@@ -48,7 +48,7 @@ def page_of(data: Mapping[str, Any], *, live: bool = False) -> str:
         ("{{live}}", f' data-live="{LOOK_AGAIN_SECONDS}"' if live else ""),
         ("{{title}}", html.escape(title)),
         ("{{style}}", text["page.css"]),
-        ("{{script}}", text["page.js"] + (text["live.js"] if live else "")),
+        ("{{script}}", text["time_scale.js"] + text["page.js"] + (text["live.js"] if live else "")),
         ("{{blob}}", safe),
     ):
         page = page.replace(mark, value, 1)
@@ -68,8 +68,10 @@ def blob_of(outcome: Outcome, timeline: Timeline, *, title: str, began: str = ""
         "ending": outcome.ending.value,
         "end": round(max(outcome.seconds, 1.0), 1),
         "edits": [[round(at, 1), file] for at, file in outcome.edits],
+        "warnings": list(outcome.warnings),
         "notes": [
             *outcome.notes,
+            *filter(None, [outcome.assumed]),
             *(f"{cr.name}: {text}" for cr in outcome.crs for text in cr.cost.advice),
             *map(unused_rule_note, outcome.unused_rules),
         ],
@@ -166,6 +168,7 @@ def _node(
             round(span.start, 1),
             round(end if span.end is None else span.end, 1),
             span.outcome if span.end is not None else "",
+            *filter(None, [span.message]),
         ]
         for span in track.spans
     ]

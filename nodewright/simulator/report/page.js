@@ -3,7 +3,7 @@
 (() => {
   let R = JSON.parse(document.getElementById("blob").textContent);
   const at = (id) => document.getElementById(id);
-  const SPAN = { PACKAGE: 0, STAGE: 1, ATTEMPT: 2, START: 3, END: 4, OUTCOME: 5, OMITTED: 6 };
+  const SPAN = { PACKAGE: 0, STAGE: 1, ATTEMPT: 2, START: 3, END: 4, OUTCOME: 5, MESSAGE: 6, OMITTED: 7 };
   // A stage has a hue and a package a shade of it. Red is for failures, yellow and orange for drains.
   const HUES = {
     apply: 218,
@@ -41,13 +41,28 @@
     "OutsideWindow",
     "DomainBusy",
   ];
+  // The user asked for these waits too, but may want to know what ends them.
+  const PLANNED = [
+    "Frozen",
+    "Predecessor",
+    "BudgetExhausted",
+    "NodesBusy",
+    "PullingImages",
+    "HookPending",
+    "ConfigHeld",
+    "ApprovalRequired",
+    "Paused",
+    "Disabled",
+    "Ignored",
+  ];
   const LEFT = 128,
     TOP = 40,
     AXIS = 24; // pixels for node names, for the header, and for its time axis
   let cr,
     rows,
     shown,
-    from,
+    scale,
+    from, // `from` and `to` are positions on `scale`
     to,
     top = 0,
     height,
@@ -104,6 +119,12 @@
       }[kind] ?? span[SPAN.OUTCOME]
     );
   }
+  const result = (span) => [ended(span), span[SPAN.MESSAGE]].filter(Boolean).join(": ");
+  const isTrouble = ([, status, reason] = []) =>
+    status === "erroring" || ![...ORDINARY, ...PLANNED].includes(R.reasons[reason]?.[0] ?? "");
+  const hasTrouble = (one) =>
+    one.conditions.some(([type, status]) => type === "Stalled" && status === "True") ||
+    one.nodes.some(([, , , , says]) => isTrouble(says.at(-1)));
   const lightness = (span) => (theme === "dark" ? [56, 76, 34] : [38, 68, 24])[span[SPAN.PACKAGE] % 3];
   const color = (span) =>
     bad(span) ? css("--bad") : `hsl(${HUES[cr.stages[span[SPAN.STAGE]]] ?? 218} 58% ${lightness(span)}%)`;
@@ -170,8 +191,7 @@
         failures: spans.reduce((n, s) => n + bad(s) + s[SPAN.OMITTED], 0),
       };
     });
-    from = 0;
-    to = R.end * 1.01;
+    rescale();
     const hasDomains = rows.some((r) => r.domain),
       wasHidden = at("by-domain").hidden;
     at("by-domain").hidden = !hasDomains;
@@ -198,6 +218,14 @@
     budgetTable();
     waits();
     select();
+  }
+  function rescale() {
+    const folded = timeScale(rows, R.end);
+    at("folding").hidden = !folded.folds.length;
+    scale = at("fold").checked ? folded : timeScale([], R.end);
+    from = 0;
+    to = scale.end;
+    kept = null;
   }
   function select() {
     const text = at("filter").value.toLowerCase(),
@@ -238,7 +266,7 @@
       failures = rows.reduce((n, r) => n + r.failures, 0);
     const most = Math.max(0, ...load().busy);
     const entries = [
-      [`${done}/${rows.length}`, "nodes complete", done === rows.length ? "good" : "bad"],
+      [`${done}/${rows.length}`, "nodes complete", done === rows.length ? "good" : hasTrouble(cr) ? "bad" : ""],
       [
         took(cr.finishedAt ?? R.end),
         cr.finishedAt == null
@@ -265,7 +293,7 @@
       entries.push(
         [(cr.outOfServiceSeconds / 3600).toFixed(2), "node-hours out of service"],
         [cr.maxOutOfService, "peak nodes cordoned"],
-        [took(cr.idealSeconds), "ideal duration for the budget"],
+        [took(cr.idealSeconds), "ideal, with planned waits"],
       );
     at("tiles").replaceChildren(
       ...entries.map(([value, what, kind]) => {
@@ -318,6 +346,7 @@
       ...lines,
       ...held.filter((one) => !repeats(one)).map(([type, , message]) => line(type, `: ${message}`)),
     );
+    box.className = hasTrouble(cr) ? "bad" : "";
     box.hidden = !list.children.length;
     box.replaceChildren(
       make(
@@ -355,7 +384,8 @@
     item(css("--wait"), "waiting (thin)");
     item(css("--good"), "complete (tick)");
     item(css("--batch"), "batch start (dashed line)");
-    if (rows.some((r) => r.closed.length)) item(css("--closed"), "outside maintenance windows, or in a freeze");
+    if (rows.some((r) => r.closed.length))
+      item(css("--closed"), `outside maintenance windows, or in a freeze${scale.folds.length ? " (collapsed)" : ""}`);
     if (R.edits.length) item(css("--ink"), "manifest applied (line)");
     at("legend").replaceChildren(...items);
   }
@@ -371,7 +401,7 @@
     for (const row of rows)
       for (const s of row.spans) {
         if (!bad(s)) continue;
-        const key = `${cr.packages[s[SPAN.PACKAGE]]}|${cr.stages[s[SPAN.STAGE]]}|${ended(s)}`,
+        const key = JSON.stringify([cr.packages[s[SPAN.PACKAGE]], cr.stages[s[SPAN.STAGE]], result(s)]),
           group = groups.get(key) ?? { attempts: 0, nodes: new Set() };
         group.attempts += 1 + s[SPAN.OMITTED];
         group.nodes.add(row);
@@ -385,7 +415,7 @@
           left = [...group.nodes].filter((r) => r.status !== "complete").length;
         some.append(...[...group.nodes].slice(0, 8).map(nodeButton));
         if (group.nodes.size > 8) some.append(`and ${group.nodes.size - 8} more`);
-        return cells([...key.split("|"), group.attempts, left, some], "td", [3, 4]);
+        return cells([...JSON.parse(key), group.attempts, left, some], "td", [3, 4]);
       });
     at("failures").replaceChildren(
       cells(["package", "stage", "result", "attempts", "not complete", "nodes"], "th", [3, 4]),
@@ -409,11 +439,12 @@
         "td",
         [1, 2, 3],
       );
-      if (left.length) tr.children[3].className = "number bad";
+      if (left.some((r) => isTrouble(r.says.at(-1)))) tr.children[3].className = "number bad";
       return tr;
     });
+    const begins = dated() ? `begins at (${R.schedule.zone})` : "begins at";
     at("batches").replaceChildren(
-      cells(["batch", "begins at", "nodes", "not complete", "slowest complete node"], "th", [1, 2, 3]),
+      cells(["batch", begins, "nodes", "not complete", "slowest complete node"], "th", [1, 2, 3]),
       ...lines,
     );
   }
@@ -486,8 +517,8 @@
   }
   function story(row, moves = true) {
     // Scroll the node's stages into view.
-    if (moves && row.spans.length && (row.spans.at(-1)[SPAN.END] < from || row.first > to))
-      pan(row.first - from - (to - from) / 20);
+    if (moves && row.spans.length && (row.spans.at(-1)[SPAN.END] < scale.time(from) || row.first > scale.time(to)))
+      pan(scale.position(row.first) - from - (to - from) / 20);
     if (moves) choosing(row);
     else {
       chosen = row;
@@ -506,7 +537,8 @@
       ...row.spans.map((s) => [
         s[SPAN.START],
         `${cr.packages[s[SPAN.PACKAGE]]} ${cr.stages[s[SPAN.STAGE]]}`,
-        `attempt ${s[SPAN.ATTEMPT]} ${ended(s)} after ${took(s[SPAN.END] - s[SPAN.START])}`,
+        `attempt ${s[SPAN.ATTEMPT]} ${ended(s)} after ${took(s[SPAN.END] - s[SPAN.START])}` +
+          (s[SPAN.MESSAGE] ? `: ${s[SPAN.MESSAGE]}` : ""),
       ]),
     ].sort((a, b) => a[0] - b[0]);
     table.append(...lines.map((l) => cells([clock(l[0]), l[1], l[2]], "td", [0])));
@@ -558,7 +590,7 @@
     c.font = '11px system-ui, "DejaVu Sans", sans-serif';
     return [c, w, h];
   }
-  const x = (time, w) => LEFT + ((time - from) / (to - from)) * (w - LEFT);
+  const x = (time, w) => LEFT + ((scale.position(time) - from) / (to - from)) * (w - LEFT);
   function axis(c, w, h) {
     const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 28800, 86400, 172800, 604800];
     const step =
@@ -579,13 +611,33 @@
         : step >= 86400
           ? date(t + 3600, DAY)
           : date(t, { weekday: "short", ...TIME, ...(step < 60 ? { second: "2-digit" } : {}) });
-    for (let t = zero + Math.ceil((from - zero) / step) * step; t <= to; t += step) {
-      const px = Math.round(x(t, w)) + 0.5;
+    const ticks = [];
+    if (scale.folds.length) {
+      // Each stretch between two folds begins with its date, which takes precedence over the times that follow.
+      const edges = [0, ...scale.folds.flat(), scale.time(scale.end)];
+      for (let i = 0; i < edges.length; i += 2) {
+        const since = Math.max(edges[i], scale.time(from)),
+          until = Math.min(edges[i + 1], scale.time(to));
+        if (until <= since) continue;
+        ticks.push([since, date(since, { ...DAY, ...TIME })]);
+        for (let t = zero + Math.ceil((since - zero) / step) * step; t < until; t += step)
+          if (x(until, w) - x(t, w) > 60) ticks.push([t, label(t)]);
+      }
+      c.textAlign = "left";
+    } else for (let t = zero + Math.ceil((from - zero) / step) * step; t <= to; t += step) ticks.push([t, label(t)]);
+    let free = scale.folds.length ? 0 : LEFT + 14;
+    for (const [t, text] of ticks) {
+      const px = Math.round(x(t, w)) + 0.5,
+        width = c.measureText(text).width;
       c.fillStyle = css("--grid");
       c.fillRect(px, AXIS, 1, h - AXIS);
       c.fillStyle = css("--quiet");
-      if (px > LEFT + 14 && px < w - 30) c.fillText(label(t), px, AXIS / 2);
+      if (px <= free || px >= w - (scale.folds.length ? width : 30)) continue;
+      c.fillText(text, px, AXIS / 2);
+      free = px + width + 8;
     }
+    c.textAlign = "right";
+    if (dated()) c.fillText(fit(c, R.schedule.zone, LEFT - 24), LEFT - 18, AXIS / 2);
   }
   function shadeClosed(c, w, spans, y, h) {
     c.fillStyle = css("--closed");
@@ -780,7 +832,7 @@
     batches(c, w, h, true);
     at("gantt").setAttribute(
       "aria-label",
-      `Chart of ${counted(shown.length, "node")} from ${clock(from)} to ${clock(to)}; ` +
+      `Chart of ${counted(shown.length, "node")} from ${clock(scale.time(from))} to ${clock(scale.time(to))}; ` +
         `${rows.filter((r) => r.status === "complete").length} of ${rows.length} complete.`,
     );
   }
@@ -794,14 +846,14 @@
     // Count nodes over the whole rollout, with about one step per pixel of a wide screen.
     if (kept?.cr === cr) return kept;
     const n = 1400,
-      step = (R.end * 1.01) / n,
+      step = scale.end / n,
       busy = new Float64Array(n + 1),
       done = new Float64Array(n + 1),
       wrong = new Float64Array(n + 1),
       runs = new Float64Array(n + 1);
     const add = (list, a, b) => {
-      list[Math.min(n, Math.floor(a / step))] += 1;
-      const e = Math.floor(b / step);
+      list[Math.min(n, Math.floor(scale.position(a) / step))] += 1;
+      const e = Math.floor(scale.position(b) / step);
       if (e <= n) list[e] -= 1;
     };
     for (const row of rows) {
@@ -858,7 +910,7 @@
     if (failed) area(data.wrong, settled, css("--bad"), 1, true);
     batches(c, w, h, false);
     c.fillStyle = css("--card");
-    c.fillRect(0, 0, LEFT - 2, h);
+    c.fillRect(0, AXIS, LEFT - 2, h);
     c.textAlign = "right";
     c.textBaseline = "middle";
     const label = (style, text, at) => {
@@ -886,7 +938,7 @@
     if (Math.abs(at("scroll").scrollTop - top) > 1) at("scroll").scrollTop = top;
   }
   function zoom(factor, center) {
-    const span = Math.max(5, Math.min(R.end * 1.01, (to - from) * factor)),
+    const span = Math.max(5, Math.min(scale.end, (to - from) * factor)),
       share = (center - from) / (to - from);
     from = center - span * share;
     to = from + span;
@@ -894,7 +946,7 @@
   }
   function clamp() {
     const span = to - from,
-      end = R.end * 1.01;
+      end = scale.end;
     if (from < 0) {
       from = 0;
       to = span;
@@ -909,7 +961,7 @@
     to += seconds;
     clamp();
   }
-  const timeAt = (event) => from + ((event.offsetX - LEFT) / (at("gantt").clientWidth - LEFT)) * (to - from);
+  const positionAt = (event) => from + ((event.offsetX - LEFT) / (at("gantt").clientWidth - LEFT)) * (to - from);
   const rowAt = (event) =>
     event.offsetY < TOP ? null : (shown[Math.floor((event.offsetY - TOP + top) / height)] ?? null);
   let asked = false;
@@ -926,7 +978,7 @@
   gantt.addEventListener(
     "wheel",
     (e) => {
-      if (e.ctrlKey || e.shiftKey || e.metaKey) zoom((e.deltaY || e.deltaX) > 0 ? 1.25 : 0.8, timeAt(e));
+      if (e.ctrlKey || e.shiftKey || e.metaKey) zoom((e.deltaY || e.deltaX) > 0 ? 1.25 : 0.8, positionAt(e));
       else if (Math.abs(e.deltaX) > Math.abs(e.deltaY)) pan((e.deltaX / gantt.clientWidth) * (to - from));
       else {
         const before = top;
@@ -980,7 +1032,7 @@
       tip.hidden = true;
       return;
     }
-    const time = timeAt(e),
+    const time = scale.time(positionAt(e)),
       lines = [
         [row.name, row.domain, row.batch && `batch ${row.batch}`, clock(Math.max(0, time))].filter(Boolean).join(" · "),
       ];
@@ -990,7 +1042,7 @@
       for (const span of spans)
         lines.push(
           `${cr.packages[span[SPAN.PACKAGE]]} ${cr.stages[span[SPAN.STAGE]]}, attempt ${span[SPAN.ATTEMPT]}: ` +
-            `${ended(span)}, ${took(span[SPAN.END] - span[SPAN.START])}`,
+            `${result(span)}, ${took(span[SPAN.END] - span[SPAN.START])}`,
         );
     else if (said) {
       const [code, text] = reasonOf(row, said[2]);
@@ -1021,7 +1073,7 @@
       "-": () => zoom(1.25, (from + to) / 2),
       0: () => {
         from = 0;
-        to = R.end * 1.01;
+        to = scale.end;
       },
     };
     if (acts[e.key]) {
@@ -1047,7 +1099,12 @@
   };
   at("all").onclick = () => {
     from = 0;
-    to = R.end * 1.01;
+    to = scale.end;
+    draw();
+  };
+  at("fold").onchange = () => {
+    rescale();
+    legend();
     draw();
   };
   at("height").oninput = (e) => {
@@ -1091,6 +1148,7 @@
   // --- begin ---------------------------------------------------------------------------------------------------------
   function headline() {
     at("title").textContent = R.title;
+    const times = dated() ? `times are in ${R.schedule.zone}` : `times count from ${R.began}`;
     at("verdict").replaceChildren(
       make(
         "b",
@@ -1101,10 +1159,12 @@
             : R.ending === "time"
               ? "Not complete at the time limit"
               : "The rollout is stalled and needs your action",
-        R.succeeded ? "good" : "bad",
+        R.succeeded ? "good" : R.ending !== "time" || R.crs.some(hasTrouble) ? "bad" : "",
       ),
-      R.began ? ` · as of ${R.seen}; times count from ${R.began}` : ` · ${took(R.end)} simulated, seed ${R.seed}`,
+      R.began ? ` · as of ${R.seen}; ${times}` : ` · ${took(R.end)} simulated, seed ${R.seed}`,
     );
+    at("warnings").hidden = !R.warnings?.length;
+    at("warnings").lastChild.replaceChildren(...(R.warnings ?? []).map((text) => make("li", text)));
     at("notes").replaceChildren(...R.notes.map((text) => make("p", text)));
   }
   function begin() {
@@ -1143,13 +1203,12 @@
   });
   // Show new data, keeping the zoom, scroll position, filter and selection.
   function renew(data) {
-    const whole = from <= 0 && to >= R.end,
+    const whole = from <= 0 && to >= scale.position(R.end),
       was = { from, to, top, height, count: rows.length },
       state = at("state").value,
       name = chosen?.name,
       told = !at("story").hidden;
     R = data;
-    kept = null;
     headline();
     choose(0);
     if (!whole) {

@@ -499,3 +499,25 @@ def test_labels_that_no_node_has_are_told_so(demo: World) -> None:
     assert (told.code, told.out) == (1, "")
     assert 'no node has the labels "pool=cpu"' in told.err
     assert 'no node has the labels "pool=cpu"' in demo.run("node status -l pool=cpu").err
+
+
+@pytest.mark.parametrize(
+    ("other", "own", "shown"),
+    [
+        (entry(version="0.9.0"), entry(stage="upgrade", state="in_progress"), ["upgrade", "waiting", "0", "0.9.0"]),
+        (
+            entry(version="0.9.0"),
+            entry(stage="upgrade", state="in_progress", run="r"),
+            ["upgrade", "in_progress", "0", "0.9.0"],
+        ),
+        (entry(version="2.0.0"), entry(stage="apply", state="erroring", run="r"), ["apply", "erroring", "0", "2.0.0"]),
+        (entry(version="2.0.0", state="unknown"), entry(stage="config"), ["config", "complete", "0", "1.0.0"]),
+    ],
+)
+def test_status_shows_the_installed_and_the_wanted_version_in_one_row(demo, other, own, shown):
+    """CLI-6"""
+    demo.node("gpu-3", nodeState_demo=state_text(other, own))
+    table = demo.run("package status tuning --node gpu-3")
+    assert table.columns[-2:] == ["INSTALLED", "WANTED"]
+    assert [[cell.strip() for cell in row[3:]] for row in table.rows] == [[*shown, "1.0.0"]]
+    assert len(demo.run("package status tuning --node gpu-3 -o json").json) == 2

@@ -202,3 +202,18 @@ def test_what_admission_would_refuse_is_not_played(rehearsal: Rehearsal) -> None
     assert played.code == 1
     assert "admission would reject it" in played.err
     assert played.out == ""
+
+
+def test_durations_can_be_set_and_the_assumed_ones_are_shown(rehearsal):
+    """CLI-11"""
+    played = rehearsal.play("--duration apply=10m -o json")
+    assert rehearsal.nodewright(played)["stages"][0]["p50Seconds"] == 600
+    assert "apply=10m0s, config=5s-20s" in played.json["simulation"]["assumedTimes"]
+    assert rehearsal.play("--duration apply=soon").code == 2
+    assert rehearsal.world.run(f"plan -f {rehearsal.file} --duration apply=1m").code == 2
+
+
+def test_a_warning_about_the_nodes_is_shown_once(rehearsal):
+    """GUA-4"""
+    played = rehearsal.play(health={"checks": [{"name": "gpus", "allocatable": "nvidia.com/gpus"}]})
+    assert (played.out + played.err).count("is reported by no selected node") == 1

@@ -25,6 +25,7 @@ from nodewright.api.shape import Fault
 from nodewright.api.warnings import WarningSettings, warn_nodewright
 from nodewright.cli import lint
 from nodewright.manifests.reader import ManifestError, documents_in, faults_of, read_manifests
+from tests.unit.operator import test_fleet_warnings as fleet
 from tests.unit.operator.reviewing import UNREACHABLE, Cluster, cr, policy
 
 _ROOT: Final = Path(nodewright.__file__).parent
@@ -286,6 +287,18 @@ def warned() -> Iterator[Case]:
         yield Case("ADM-21a", _answered(kind=keys.DEPLOYMENT_POLICY_KIND, new=new, warnings=True))
 
 
+def about_nodes() -> Iterator[Case]:
+    """The warnings that depend on the nodes or on the stored spec."""
+    for spec, before in (
+        (fleet.REBOOTS, None),
+        ({"runtimeRequired": True, "autoTaintNewNodes": True}, None),
+        ({"health": {"checks": [{"name": "gpus", "allocatable": "nvidia.com/gpu"}]}}, None),
+        (tuning(version="6.8.0-100-generic"), tuning(version="6.8.0-99-generic")),
+        (tuning(configMap={"a": ""}), tuning()),
+    ):
+        yield Case("ADM-20a", fleet.warned(spec, fleet.cluster(), before=before).splitlines)
+
+
 def maintenance_policies() -> Iterator[Case]:
     """The errors of a MaintenancePolicy, then its warnings."""
     head = {"apiVersion": keys.API_VERSION, "kind": keys.MAINTENANCE_POLICY_KIND, "metadata": {"name": "gpu"}}
@@ -369,6 +382,7 @@ GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
     "Errors from the webhooks and `lint`": refusals,
     "Errors that depend on the cluster": only_the_cluster,
     "Warnings": warned,
+    "Warnings that depend on the cluster": about_nodes,
     "MaintenancePolicy errors and warnings": maintenance_policies,
     "Health errors and warnings": health,
     "Hook errors and warnings": hooks,

@@ -1,0 +1,95 @@
+"""Warnings about what a valid spec, or an edit of it, would do to the nodes of a cluster (ADM-20a).
+
+The functions are pure. The webhook, `plan` and `simulate` all use them.
+"""
+
+from collections.abc import Iterator
+from difflib import get_close_matches
+
+from nodewright.api import keys
+from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.shape import Fault, child, entry
+from nodewright.api.versions import VersionChange, compare_versions, is_order_surprising
+from nodewright.api.warnings import WarningSettings
+from nodewright.engine.node.never_served import is_untouched
+from nodewright.model.node_state import Malformed, Stage, State, parse
+from nodewright.operator.admission.fleet import Fleet
+from nodewright.operator.admission.quorum import quorum_warnings
+from nodewright.words import counted
+from nodewright.workloads.tolerations import LEGACY_RUNTIME_REQUIRED
+
+
+def fleet_warnings(
+    name: str, spec: NodeWrightSpec, before: NodeWrightSpec | None, fleet: Fleet, settings: WarningSettings
+) -> Iterator[Fault]:
+    """Yield the warnings about the NodeWright `name`. `before` is its stored spec, or None if it is new."""
+    yield from quorum_warnings(spec, fleet)
+    yield from _resource_warnings(spec, fleet)
+    if spec.runtime_required and spec.auto_taint_new_nodes:
+        yield from _taint_warnings(spec, fleet, settings.taint_key)
+    for key, package in spec.packages.items():
+        old = None if before is None else before.packages.get(key)
+        if old is None:
+            continue
+        if old.version != package.version:
+            yield from _order_warnings(key, old.version, package.version)
+        elif old.config_map != package.config_map and spec.health is None:
+            yield from _spreading_warnings(name, spec, key, fleet)
+
+
+def _resource_warnings(spec: NodeWrightSpec, fleet: Fleet) -> Iterator[Fault]:
+    """Warn about an `allocatable` check whose resource no selected node reports (GUA-4)."""
+    if spec.health is None or not (selected := fleet.selected(spec)):
+        return
+    for index, check in enumerate(spec.health.checks):
+        reported = {key for node in selected for key in node.status.allocatable}
+        if check.allocatable and check.allocatable not in reported:
+            meant = get_close_matches(check.allocatable[:253], sorted(reported), n=1, cutoff=0.8)
+            way_out = f"did you mean {meant[0]}?" if meant else "check its name and the device plugin"
+            message = f"is reported by no selected node, so the check skips them; {way_out}"
+            yield Fault(child("spec.health.checks", index, "allocatable"), check.allocatable, message)
+
+
+def _taint_warnings(spec: NodeWrightSpec, fleet: Fleet, taint_key: str) -> Iterator[Fault]:
+    """Warn that every node counts as new until the operator has written to it, however old it is (RTR-2)."""
+    serving = sum(
+        is_untouched(node)
+        and not node.spec.unschedulable
+        and all(taint.key not in (taint_key, LEGACY_RUNTIME_REQUIRED[0]) for taint in node.spec.taints)
+        for node in fleet.selected(spec)
+    )
+    if serving:
+        message = (
+            f"immediately taints {counted(serving, 'serving node')}, so evicted pods may find no node and drains "
+            "may never end; roll out without autoTaintNewNodes first, then set it"
+        )
+        yield Fault("spec.autoTaintNewNodes", True, message)
+
+
+def _order_warnings(package: str, old: str, new: str) -> Iterator[Fault]:
+    if is_order_surprising(have=old, want=new):
+        change = "a downgrade" if compare_versions(have=old, want=new) is VersionChange.DECREASE else "an upgrade"
+        message = (
+            f"counts as {change} from {old}: semver reads a suffix as a pre-release, and compares it as text "
+            "except for numbers between dots; change one of the first three numbers"
+        )
+        yield Fault(child(entry("spec.packages", package), "version"), new, message)
+
+
+def _spreading_warnings(name: str, spec: NodeWrightSpec, package: str, fleet: Fleet) -> Iterator[Fault]:
+    """Warn that an edit of `configMap` waits at the gate while more nodes get the earlier data (CHG-1, GUA-3)."""
+    key = f"{package}|{spec.packages[package].version}"
+    states = (parse(node.metadata.annotations.get(keys.node_state_key(name))) for node in fleet.selected(spec))
+    entries = [state.get(key) for state in states if not isinstance(state, Malformed)]
+    configuring = (Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT)
+    is_gate_open = any(each and each.stage in configuring and each.state is State.ERRORING for each in entries)
+    left = sum(
+        each is None or each.stage in (Stage.APPLY, Stage.UPGRADE) or each.at(Stage.CONFIG, State.IN_PROGRESS)
+        for each in entries
+    )
+    if left and not is_gate_open and not spec.packages[package].uninstall.apply:
+        message = (
+            f"waits, because the earlier configuration is still spreading to {counted(left, 'node')}; to stop it, "
+            f"add spec.health, raise the version, or run: kubectl nodewright pause {name}"
+        )
+        yield Fault(child(entry("spec.packages", package), "configMap"), None, message)

@@ -1,0 +1,76 @@
+"""Collects the warnings that a user would get on a real cluster, from admission and from events (CLI-13)."""
+
+from collections.abc import Collection, Iterator
+
+from nodewright.api import keys
+from nodewright.api.deployment_policy import DeploymentPolicySpec
+from nodewright.api.maintenance_validation import maintenance_warnings
+from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.shape import Fault
+from nodewright.api.warnings import WarningSettings, warn_nodewright, warn_policy
+from nodewright.manifests.reader import Document, Manifests
+from nodewright.model.maintenance import Maintenance
+from nodewright.model.node_plan import Event
+from nodewright.model.objects import Node
+from nodewright.model.snapshot import CR
+from nodewright.operator.admission.fleet import Fleet
+from nodewright.operator.admission.fleet_warnings import fleet_warnings
+from nodewright.words import counted, shortened
+
+_NOT_CONFIRMED = "RebootNotConfirmed"
+
+
+class AdmissionWarnings:
+    """Applies the webhooks' warning rules to each manifest of a simulation, which runs no webhooks."""
+
+    def __init__(self) -> None:
+        self.found: list[str] = []
+        self._specs: dict[str, NodeWrightSpec] = {}
+        self._policies: dict[str, DeploymentPolicySpec] = {}
+        self._maintenance: dict[str, Maintenance] = {}
+
+    def review(self, manifests: Manifests, nodes: Collection[Node]) -> None:
+        """Add the warnings about manifests that are about to be applied to `found`."""
+        self._policies |= manifests.policies
+        self._maintenance |= manifests.maintenance
+        fleet = Fleet(nodes, self._policies, self._maintenance.values())
+        for document in manifests.documents:
+            self.found += [document.told(each.path, str(each)) for each in self._about(document, manifests, fleet)]
+        self._specs |= manifests.nodewrights
+
+    def _about(self, document: Document, manifests: Manifests, fleet: Fleet) -> Iterator[Fault]:
+        name, metadata = document.name, document.fields["metadata"]
+        if document.kind == keys.NODEWRIGHT_KIND:
+            spec = manifests.nodewrights[name]
+            labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
+            yield from warn_nodewright(spec, labels=labels, annotations=annotations)
+            yield from fleet_warnings(name, spec, self._specs.get(name), fleet, WarningSettings())
+        elif document.kind == keys.DEPLOYMENT_POLICY_KIND:
+            yield from warn_policy(manifests.policies[name])
+        elif (policy := manifests.maintenance[name].spec) is not None:
+            yield from maintenance_warnings(policy, (node.metadata.labels for node in fleet.nodes))
+
+
+class UnconfirmedReboots:
+    """An `EventSink` that keeps the nodes with a `RebootNotConfirmed` event, which their status does not show."""
+
+    def __init__(self) -> None:
+        self._nodes: set[str] = set()
+
+    def on_node(self, node: Node, event: Event) -> None:
+        """Receive an event that accompanies a node's writes."""
+        if event.reason == _NOT_CONFIRMED:
+            self._nodes.add(node.name)
+
+    def on_cr(self, cr: CR, event: Event) -> None:
+        """Receive an event about a NodeWright, or about the node that the event names."""
+        if event.reason == _NOT_CONFIRMED and event.node is not None:
+            self._nodes.add(event.node)
+
+    def warnings(self) -> Iterator[str]:
+        """Yield one warning that names the nodes, if there are any (GUA-4)."""
+        if self._nodes:
+            yield (
+                f"{_NOT_CONFIRMED}: {counted(len(self._nodes), 'node')} kept the old boot ID after the reboot: "
+                f"{shortened(sorted(self._nodes), 10)}; such a node counts as failed only with spec.health"
+            )
