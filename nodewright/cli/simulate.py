@@ -234,13 +234,15 @@ def start_now(manifests: Sequence[Manifests]) -> float | None:
 
 def _with_policies(options: Options, nodes: MadeNodes, manifests: Manifests) -> MadeNodes:
     policies = list(manifests.maintenance.values())
-    if options.nodes_from is None and (policies or options.domains):
+    checks = (check for spec in manifests.nodewrights.values() if spec.health for check in spec.health.checks)
+    checked = [check.node_selector for check in checks if check.node_selector is not None]
+    if options.nodes_from is None and (policies or checked or options.domains):
         try:
             domains = parse_domains(options.domains, len(nodes.items))
         except NodesError as error:
             raise UsageError(f"--domains: {error}") from error
         selectors = [spec.node_selectors for spec in manifests.nodewrights.values()]
-        nodes = with_policy_labels(nodes, policies, domains, selectors)
+        nodes = with_policy_labels(nodes, policies, domains, selectors, checked)
     return replace(nodes, notes=(*nodes.notes, *policy_notes(nodes, policies)))
 
 

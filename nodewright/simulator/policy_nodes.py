@@ -23,22 +23,27 @@ def parse_domains(texts: Sequence[str], nodes: int) -> dict[str, int]:
 
 
 def with_policy_labels(
-    nodes: MadeNodes, policies: Sequence[Maintenance], domains: Mapping[str, int], selectors: Collection[LabelSelector]
+    nodes: MadeNodes,
+    policies: Sequence[Maintenance],
+    domains: Mapping[str, int],
+    selectors: Collection[LabelSelector],
+    checks: Sequence[LabelSelector] = (),
 ) -> MadeNodes:
-    """Label the nodes with their domains, and with the labels that the MaintenancePolicies select.
+    """Label the nodes with their domains, and with the labels that the MaintenancePolicies and `checks` select.
 
     A node does not get a policy's labels if they would stop the node from matching one of `selectors`. If no single
     node can match all policies, the nodes are divided among the policies.
     """
     items, total = [], len(nodes.items)
+    wanted = [*(policy.selector for policy in policies), *checks]
     for number, item in enumerate(nodes.items):
         labels = {**item["metadata"]["labels"], **{key: _domain(key, n, number, total) for key, n in domains.items()}}
-        first = number * len(policies) // total
+        first = number * len(wanted) // total
         kept = [each for each in selectors if each.matches(labels)]
-        for policy in (*policies[first:], *policies[:first]):
-            merged = {**(labels_for([policy.selector], number) or {}), **labels}
-            if all(each.matches(merged) for each in (*kept, policy.selector)):
-                labels, kept = merged, [*kept, policy.selector]
+        for selector in (*wanted[first:], *wanted[:first]):
+            merged = {**(labels_for([selector], number) or {}), **labels}
+            if all(each.matches(merged) for each in (*kept, selector)):
+                labels, kept = merged, [*kept, selector]
         items.append({**item, "metadata": {**item["metadata"], "labels": labels}})
     return replace(nodes, items=tuple(items))
 

@@ -264,3 +264,16 @@ def spec_policy(document: dict[str, Any]) -> object:
     """The policy that it names: whether there is one only the cluster knows."""
     spec = document.get("spec")
     return (spec.get("deploymentPolicy") or "") if isinstance(spec, dict) else ""
+
+
+def test_warnings_about_the_nodes_reach_kubectl(place: Place, nodewright: str) -> None:
+    """ADM-20a, GUA-3, GUA-4"""
+    with_entry(place, "apply")
+    place.let_in("NodeWright", nodewright, packages(tuning=SOUND), **PAUSED)
+
+    def warnings(spec: dict[str, Any]) -> str:
+        patch = json.dumps({"spec": spec})
+        return place.kubectl("patch", "nodewright", nodewright, "--type=merge", "--dry-run=server", "-p", patch)[1]
+
+    eventually(lambda: "still spreading to 1 node" in warnings(packages(tuning={"configMap": {"a": "b"}})))
+    assert "reported by no selected node" in warnings({"health": {"checks": [{"name": "a", "allocatable": "a/b"}]}})

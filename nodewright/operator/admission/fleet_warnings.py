@@ -42,12 +42,18 @@ def _resource_warnings(spec: NodeWrightSpec, fleet: Fleet) -> Iterator[Fault]:
     if spec.health is None or not (selected := fleet.selected(spec)):
         return
     for index, check in enumerate(spec.health.checks):
-        reported = {key for node in selected for key in node.status.allocatable}
-        if check.allocatable and check.allocatable not in reported:
+        path, selector = child("spec.health.checks", index), check.node_selector
+        nodes = [node for node in selected if selector is None or selector.matcher(node.metadata.labels)]
+        reported = {key for node in nodes for key in (*node.status.allocatable, *node.status.capacity)}
+        if not nodes:
+            message = "matches no selected node, so the check runs only where the change adds these labels"
+            yield Fault(child(path, "nodeSelector"), None, message)
+        elif check.allocatable and check.allocatable not in reported:
             meant = get_close_matches(check.allocatable[:253], sorted(reported), n=1, cutoff=0.8)
             way_out = f"did you mean {meant[0]}?" if meant else "check its name and the device plugin"
-            message = f"is reported by no selected node, so the check skips them; {way_out}"
-            yield Fault(child("spec.health.checks", index, "allocatable"), check.allocatable, message)
+            effect = "skips them" if selector is None else "fails unless the change adds it"
+            message = f"is reported by no selected node, so the check {effect}; {way_out}"
+            yield Fault(child(path, "allocatable"), check.allocatable, message)
 
 
 def _taint_warnings(spec: NodeWrightSpec, fleet: Fleet, taint_key: str) -> Iterator[Fault]:

@@ -80,3 +80,31 @@ def test_a_wait_of_years_needs_a_time_limit(simulate, flags, health):
     rejected = simulate(flags, kernel(health=health))
     assert (rejected.code, "744h" in rejected.err) == (1, True)
     assert simulate(f"{flags} --within-hours 0.1 -o json", kernel(health=health)).json["ending"] == "time"
+
+
+def test_generated_nodes_get_the_labels_that_a_check_selects(simulate):
+    """GUA-4"""
+    check = GPUS["checks"][0] | {"nodeSelector": {"matchLabels": {"gpu": "yes"}}}
+    assert "HealthCheckFailed" in simulate("--fail :lose_gpus=1", kernel(health={"checks": [check]})).out
+
+
+@pytest.mark.parametrize("way_out", [{"health": {}}, {"version": "1.0.1"}])
+def test_the_advice_against_a_spreading_configuration_stops_it(simulate, tmp_path, way_out):
+    """GUA-3, GUA-7: each node is configured first and last, and only one gets the bad data in between."""
+
+    def configured(text, version="1.0.0", **spec):
+        packages = {"kernel": package(version, configMap={"a": text}, configInterrupts={"a": {"type": "reboot"}})}
+        return kernel(packages=packages, interruptionBudget={"count": 1}, **spec)
+
+    flags = "-o json"
+    for at, edit in {
+        "600s": configured("bad"),
+        "630s": configured("new"),
+        "640s": configured("new", **way_out),
+    }.items():
+        (tmp_path / at).write_text(json.dumps(edit))
+        flags += f" --then {tmp_path / at}@{at}"
+    found = simulate(flags, configured("old")).json
+    assert found["succeeded"]
+    assert ["still spreading to 1 node" in each for each in found["warnings"]] == [True]
+    assert sum(each["succeeded"] for each in found["nodewrights"][0]["stages"] if each["stage"] == "config") == 5

@@ -293,6 +293,7 @@ def about_nodes() -> Iterator[Case]:
         (fleet.REBOOTS, None),
         ({"runtimeRequired": True, "autoTaintNewNodes": True}, None),
         ({"health": {"checks": [{"name": "gpus", "allocatable": "nvidia.com/gpu"}]}}, None),
+        ({"health": {"checks": [{"name": "a", "hook": "a", "nodeSelector": {"matchLabels": {"a": "b"}}}]}}, None),
         (tuning(version="6.8.0-100-generic"), tuning(version="6.8.0-99-generic")),
         (tuning(configMap={"a": ""}), tuning()),
     ):

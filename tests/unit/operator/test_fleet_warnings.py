@@ -97,6 +97,8 @@ def test_a_resource_needs_one_selected_node_that_reports_it():
     check, cpus = {"name": "gpus", "allocatable": "nvidia.com/gpu"}, {"matchLabels": {"pool": "cpu"}}
     assert not warned({"health": {"checks": [check]}}, nodes)
     assert "skips them" in warned({"health": {"checks": [check]}, "nodeSelectors": cpus}, nodes)
+    assert "fails unless" in warned({"health": {"checks": [check | {"nodeSelector": cpus}]}}, nodes)
+    assert "matches no selected node" in warned({"health": {"checks": [check | {"nodeSelector": cpus}]}}, nodes[:1])
     assert "mean nvidia.com/gpu?" in warned({"health": {"checks": [check | {"allocatable": "nvidia.com/gpus"}]}}, nodes)
 
 
