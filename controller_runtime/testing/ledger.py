@@ -27,7 +27,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """One line of the ledger. `time` is Unix time in seconds.
 
     `outcome` is empty when a container starts. When a container ends, it is `succeeded`, `failed:<exit code>`,
-    `killed:<cause>` (deleted, deadline, evicted, gone) or `lost` (reboot).
+    `killed:<cause>` (deleted, deadline, evicted, gone, shutdown) or `lost` (reboot).
     """
 
     time: float

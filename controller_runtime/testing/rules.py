@@ -32,6 +32,10 @@ class Kind(StrEnum):
     """The node goes down after `seconds` and comes back with a new boot ID."""
     SLOW_SHUTDOWN = "slow_shutdown"
     """The container that requests a reboot exits 0. The node keeps running for `shutdown_seconds`, then reboots."""
+    DELAYED_SHUTDOWN = "delayed_shutdown"
+    """An inhibitor delays the reboot by `shutdown_seconds`. The node stays Ready, and the container keeps waiting."""
+    GRACEFUL_SHUTDOWN = "graceful_shutdown"
+    """The kubelet reports NotReady, ends its pods and rejects new ones. The node reboots after `shutdown_seconds`."""
     NEVER_BOOT = "never_boot"
     """The node shuts down for a reboot and never boots. `shutdown_seconds` delays the shutdown, as in SLOW_SHUTDOWN."""
     SKIP_REBOOT = "skip_reboot"
@@ -48,7 +52,9 @@ class Kind(StrEnum):
 
 POD_KINDS = frozenset({Kind.REFUSE_ADMISSION, Kind.NEVER_ACK})
 FIRST_CONTAINER_KINDS = frozenset({Kind.PULL_FAILURE, Kind.CONFIG_ERROR})
-REBOOT_KINDS = frozenset({Kind.SLOW_SHUTDOWN, Kind.NEVER_BOOT, Kind.SKIP_REBOOT})
+AWAITED_SHUTDOWNS = frozenset({Kind.DELAYED_SHUTDOWN, Kind.GRACEFUL_SHUTDOWN})
+"""The outcomes in which the container waits for a shutdown that takes time, and exits 0 on SIGTERM."""
+REBOOT_KINDS = frozenset({Kind.SLOW_SHUTDOWN, Kind.NEVER_BOOT, Kind.SKIP_REBOOT, *AWAITED_SHUTDOWNS})
 """The outcomes that describe how a host responds to a reboot request.
 
 They apply only to a container that requests a reboot.
@@ -93,7 +99,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     stubborn: bool = False
     """The container ignores SIGTERM and is killed with 137 when the grace period ends."""
     shutdown_seconds: float | None = None
-    """How long the node keeps running after the container that requests a reboot has exited 0.
+    """How long the node keeps running after a container has requested a reboot.
 
     If None, the node goes down while that container is still running.
     """
@@ -198,7 +204,7 @@ def parse_rule(text: str) -> Rule:
     - Keys: cr, package, version, stage, node, job, pod, container, attempt (`2`, `1-3`, `2+`). A rule without keys
       (`:fail=1`) matches everything.
     - The value is the exit code for `fail`, the reason for `refuse_admission`, the length of the shutdown for
-      `slow_shutdown` and `never_boot`, and otherwise the seconds.
+      `never_boot` and the `..._shutdown` outcomes, and otherwise the seconds.
     - Options: seconds, times, p, seed, reason, message, stubborn.
     """
     match_text, outcome_text = _split(text)
@@ -266,13 +272,13 @@ def _outcome(head: str, options: dict[str, str]) -> Outcome:
         raise ValueError(f"{name!r} is not one of the outcomes {', '.join(Kind)}") from None
     seconds = _number("seconds", options.pop("seconds")) if "seconds" in options else None
     exit_code, reason = 0, options.pop("reason", "")
-    shutdown = SLOW_SHUTDOWN_SECONDS if kind is Kind.SLOW_SHUTDOWN else None
+    shutdown = SLOW_SHUTDOWN_SECONDS if kind in (Kind.SLOW_SHUTDOWN, *AWAITED_SHUTDOWNS) else None
     match kind:
         case Kind.FAIL:
             exit_code = _whole("the exit code", value or "1", least=1, most=255)
         case Kind.REFUSE_ADMISSION:
             reason = value or reason or "OutOfcpu"
-        case Kind.SLOW_SHUTDOWN | Kind.NEVER_BOOT:
+        case Kind.SLOW_SHUTDOWN | Kind.DELAYED_SHUTDOWN | Kind.GRACEFUL_SHUTDOWN | Kind.NEVER_BOOT:
             shutdown = _number("the shutdown duration", value) if value else shutdown
         case _:
             seconds = _number("seconds", value) if value else seconds

@@ -38,7 +38,7 @@ def test_mounts_and_daemons_reach_the_host_only_in_the_documented_ways(quick, gu
     """
     quick.stage("apply", "mounts", quick.package("mounts", {"apply": script}))
     assert guest.sh("findmnt -rno TARGET --source step") == "/mnt/entered"
-    assert guest.sh("ps -C sleep -o args= | grep 700") == "sleep 7002"
+    assert guest.sh("ps -C sleep -o args= | grep -o 700.") == "7002"
 
 
 def test_a_power_cut_loses_no_write_of_a_step_that_is_flagged_as_done(quick, guest):

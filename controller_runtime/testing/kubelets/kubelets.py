@@ -32,7 +32,7 @@ from controller_runtime.testing.kubelets.reboots import Reboots, persist
 from controller_runtime.testing.kubelets.timers import Timers
 from controller_runtime.testing.kubelets.timing import Cause, Timing
 from controller_runtime.testing.ledger import Entry, Event, Ledger
-from controller_runtime.testing.rules import Rule, RuleSet
+from controller_runtime.testing.rules import AWAITED_SHUTDOWNS, Rule, RuleSet
 from controller_runtime.transport import ApiError, Client, TransportError
 
 WRITERS = 16
@@ -101,7 +101,9 @@ class Kubelets:
         self._ready = asyncio.Event()
         self._group: asyncio.TaskGroup | None = None
         self._requests = PodRequests(client)
-        self._reboots = Reboots(self._nodes, self._timing, went_down=self._lose_containers, booted=self._wake)
+        self._reboots = Reboots(
+            self._nodes, self._timing, went_down=self._lose_containers, booted=self._wake, shutting_down=self._end_pods
+        )
 
     # --- control ------------------------------------------------------------------------------------------
 
@@ -288,7 +290,11 @@ class Kubelets:
         node = None if run is None else self._nodes.get(run.pod.spec.node_name)
         if run is None or node is None or not node.up:
             return
-        before = run.revision
+        before, marker = run.revision, (run.labels.job, run.labels.run)
+        if node.reboot_markers.get(marker, node.boot_id) != node.boot_id:
+            run.confirm_reboot()
+        if node.shutting_down:
+            run.shut_down(self._loop.time())
         run.advance(self._loop.time())
         if run.revision != before:
             if self._every_status:
@@ -297,8 +303,14 @@ class Kubelets:
         self._timers.set(uid, run.wake_at)
         if run.reboot_wanted:
             run.reboot_wanted = False
+            if run.reboot_outcome.kind in AWAITED_SHUTDOWNS:  # the Job may have another pod after the boot
+                node.reboot_markers[marker] = node.boot_id
             if self._group is not None:
                 self._group.create_task(self._reboots.requested(node, run.reboot_outcome), name=f"reboot-{node.name}")
+
+    def _end_pods(self, node: SimulatedNode) -> None:
+        for uid in sorted(node.pods):
+            self._fire(uid)
 
     def _lose_containers(self, node: SimulatedNode) -> None:
         now = self._loop.time()

@@ -13,6 +13,7 @@ _encode = msgspec.json.Encoder().encode
 
 READY = ("KubeletReady", "kubelet is posting ready status")
 NOT_READY = ("KubeletNotReady", "container runtime is down")
+SHUTTING_DOWN = ("KubeletNotReady", "node is shutting down")
 UNKNOWN = ("NodeStatusUnknown", "Kubelet stopped posting node status.")
 PRESSURES = (
     ("MemoryPressure", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),

@@ -69,6 +69,10 @@ class SimulatedNode:
     power: Power = Power.ON
     """Whether the machine is powered on. `up` can be True only on a machine that is powered on."""
     images: NodeImages = field(default_factory=NodeImages)
+    shutting_down: bool = False
+    """Whether the kubelet is in a graceful node shutdown."""
+    reboot_markers: dict[tuple[str, str], str] = field(default_factory=dict)
+    """The boot in which each Job and run requested its reboot. A real agent keeps this on the host's disk."""
 
 
 class Nodes:

@@ -21,9 +21,17 @@ from controller_runtime.testing.kubelets.pod_view import (
     labels_of,
     pulled_package,
 )
-from controller_runtime.testing.kubelets.timing import KILLED, LOST, NEVER, TERMINATED_BY_SIGNAL, Cause, Timing
+from controller_runtime.testing.kubelets.timing import (
+    KILLED,
+    LOST,
+    NEVER,
+    REJECTED_IN_SHUTDOWN,
+    TERMINATED_BY_SIGNAL,
+    Cause,
+    Timing,
+)
 from controller_runtime.testing.ledger import Event
-from controller_runtime.testing.rules import Kind, Outcome, Step
+from controller_runtime.testing.rules import AWAITED_SHUTDOWNS, Kind, Outcome, Step
 
 Recorder = Callable[["PodRun", Event, ContainerRun | None, str, float], None]
 
@@ -133,6 +141,21 @@ class PodRun:
         self._kill_by = min(self._kill_by, now + grace)
         self.wake_at = now
 
+    def shut_down(self, now: float) -> None:
+        """Stop the pod for a graceful node shutdown, or reject it if it is new. Call `advance` afterwards."""
+        if self.ended or self.never_acknowledged or self.cause is not None:
+            return
+        if self.acknowledged_at is None:
+            self.acknowledged_at = now
+            self._refuse(*REJECTED_IN_SHUTDOWN, now)
+        else:
+            self.disrupted = True
+            self.stop(now, Cause.SHUTDOWN, grace=self.pod.spec.termination_grace_period_seconds)
+
+    def confirm_reboot(self) -> None:
+        """Record that the node has rebooted for this pod's Job, so that the pod does not reboot it again."""
+        self._reboot_pending = False
+
     def lose_containers(self, now: float) -> None:
         """End all running containers because the node rebooted or lost power.
 
@@ -241,9 +264,12 @@ class PodRun:
         self.revision += 1
         if outcome.kind is Kind.REFUSE_ADMISSION:
             message = outcome.message or f"Pod was rejected: Node didn't have enough resource: {outcome.reason}"
-            self.refusal = (outcome.reason, message)
-            self.ended = True
-            self._record(self, Event.REFUSED, None, outcome.reason, now)
+            self._refuse(outcome.reason, message, now)
+
+    def _refuse(self, reason: str, message: str, now: float) -> None:
+        self.refusal = (reason, message)
+        self._finish()
+        self._record(self, Event.REFUSED, None, reason, now)
 
     def _progress(self, now: float) -> None:
         if self.volumes_missing:
@@ -388,9 +414,9 @@ class PodRun:
                 self.disrupted = True
                 self.stop(now, Cause.EVICTED, grace=0.0)
                 return
-            case Kind.REBOOT | Kind.SLOW_SHUTDOWN | Kind.NEVER_BOOT:
+            case Kind.REBOOT | Kind.SLOW_SHUTDOWN | Kind.DELAYED_SHUTDOWN | Kind.GRACEFUL_SHUTDOWN | Kind.NEVER_BOOT:
                 self.reboot_wanted, self.reboot_outcome = True, outcome
-                if outcome.shutdown_seconds is None:
+                if outcome.shutdown_seconds is None or outcome.kind in AWAITED_SHUTDOWNS:
                     run.ends_at = NEVER
                     return
             case _:
@@ -423,6 +449,8 @@ class PodRun:
             elif kill_at <= now:
                 code = KILLED if kill_at >= self._kill_by else TERMINATED_BY_SIGNAL
                 killed = Termination(exit_code=code, reason="Error", started_at=run.started_at, finished_at=kill_at)
+                if code != KILLED and run.outcome.kind in AWAITED_SHUTDOWNS and run.ends_at == NEVER:
+                    killed = replace(killed, exit_code=0, reason="Completed")
                 self._end(run, killed, f"killed:{self.cause}", kill_at)
             elif run.observe_at <= now:
                 self._look(run)

@@ -142,7 +142,7 @@ def conditions_of(run: PodRun) -> list[Status]:
         _condition("PodScheduled", True),
     ]
     if run.disrupted:
-        message = "The node was low on resource: memory."
+        _, message = REASONS[Cause.SHUTDOWN if run.cause is Cause.SHUTDOWN else Cause.EVICTED]
         conditions.append(_condition("DisruptionTarget", True, "TerminationByKubelet", message))
     return conditions
 

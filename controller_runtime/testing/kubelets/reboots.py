@@ -5,7 +5,7 @@ import contextlib
 import logging
 from collections.abc import Awaitable, Callable
 
-from controller_runtime.testing.kubelets.node_body import READY, UNKNOWN
+from controller_runtime.testing.kubelets.node_body import READY, SHUTTING_DOWN, UNKNOWN
 from controller_runtime.testing.kubelets.nodes import Nodes, Power, SimulatedNode
 from controller_runtime.testing.kubelets.timing import Timing
 from controller_runtime.testing.rules import Kind, Outcome
@@ -17,7 +17,7 @@ _logger = logging.getLogger(__name__)
 class Reboots:
     """Turns simulated machines off and on.
 
-    It calls `went_down` and `booted` so that the kubelets can update their pods.
+    It calls `shutting_down`, `went_down` and `booted` so that the kubelets can update their pods.
     """
 
     def __init__(
@@ -27,17 +27,24 @@ class Reboots:
         *,
         went_down: Callable[[SimulatedNode], None],
         booted: Callable[[SimulatedNode], None],
+        shutting_down: Callable[[SimulatedNode], None] = lambda _: None,
     ) -> None:
         self._nodes = nodes
         self._timing = timing
         self._went_down = went_down
         self._booted = booted
+        self._shutting_down = shutting_down
 
     async def requested(self, node: SimulatedNode, outcome: Outcome) -> None:
         """Carry out a reboot that a container requested.
 
         `outcome` sets the shutdown delay and whether the node boots.
         """
+        boot_id = node.boot_id
+        if outcome.kind is Kind.GRACEFUL_SHUTDOWN and node.up:
+            await self._announce_shutdown(node)
+        if node.boot_id != boot_id:
+            return
         if outcome.shutdown_seconds is not None and not await self._same_boot_after(node, outcome.shutdown_seconds):
             return
         if outcome.kind is Kind.NEVER_BOOT:
@@ -62,10 +69,22 @@ class Reboots:
             node.power = Power.ON
         self._booted(node)
 
+    async def _announce_shutdown(self, node: SimulatedNode) -> None:
+        async def mark_not_ready() -> None:
+            if node.up and node.shutting_down:
+                with contextlib.suppress(NotFound):
+                    await self._nodes.patch_ready(node, "False", SHUTTING_DOWN)
+                    if node.up and not node.shutting_down:  # it booted while the request was in flight
+                        await self._nodes.patch_ready(node, "True", READY)
+
+        node.shutting_down = True
+        self._shutting_down(node)
+        await persist(mark_not_ready, f"marking node {node.name} as shutting down")
+
     def _power_off(self, node: SimulatedNode) -> bool:
         if node.power is not Power.ON:
             return False
-        node.power, node.up = Power.OFF, False
+        node.power, node.up, node.shutting_down = Power.OFF, False, False
         self._went_down(node)
         return True
 

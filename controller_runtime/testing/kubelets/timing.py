@@ -61,9 +61,12 @@ class Cause(StrEnum):
     DEADLINE = "deadline"
     EVICTED = "evicted"
     GONE = "gone"
+    SHUTDOWN = "shutdown"
 
 
 REASONS = {
     Cause.DEADLINE: ("DeadlineExceeded", "Pod was active on the node longer than the specified deadline"),
     Cause.EVICTED: ("Evicted", "The node was low on resource: memory."),
+    Cause.SHUTDOWN: ("Terminated", "Pod was terminated in response to imminent node shutdown."),
 }
+REJECTED_IN_SHUTDOWN = ("NodeShutdown", "Pod was rejected: Pod was rejected as the node is shutting down.")

@@ -9,7 +9,7 @@ from tests.unit.simulator.pods import Driver, interrupt_pod, package_pod, worklo
 
 KINDS = ["succeed=0", "succeed=3", "fail=1", "hang", "hang,stubborn=true", "oom=1", "status_unknown=0", "evict=1"]
 WAITS = ["pull_failure=15", "pull_failure", "config_error", "refuse_admission", "never_ack", "reboot=1"]
-REBOOTS = ["slow_shutdown=3", "never_boot", "never_boot=3", "skip_reboot"]
+REBOOTS = ["slow_shutdown=3", "never_boot", "never_boot=3", "skip_reboot", "delayed_shutdown=3"]
 RULES = st.lists(
     st.builds(
         lambda container, attempt, outcome: f"{container}attempt={attempt}:{outcome}",

@@ -35,7 +35,7 @@ def reboots(kubelets: Kubelets) -> int:
 @pytest.mark.parametrize(
     "rule",
     ["node=other:hang", ":succeed=2", "attempt=1-2:fail=1", "attempt=1:oom",
-     ":pull_failure=5", "attempt=1:hang", ":slow_shutdown"],
+     ":pull_failure=5", "attempt=1:hang", ":slow_shutdown", ":delayed_shutdown"],
 )  # fmt: skip
 async def test_a_reboot_interrupt_that_succeeds_ends_in_one_new_boot(rule: str) -> None:
     api = FakeApi()
@@ -61,6 +61,21 @@ async def test_in_a_slow_shutdown_the_pod_succeeds_and_other_pods_still_run() ->
         assert (boot_id(api), reboots(kubelets)) == (before, 0)
         await asyncio.sleep(10)
         assert boot_id(api) != before
+
+
+async def test_a_graceful_shutdown_ends_and_rejects_pods_and_the_jobs_next_pod_does_not_reboot() -> None:
+    api = FakeApi()
+    async with serving(api, ":graceful_shutdown=60") as kubelets:
+        add_interrupt(api)
+        await asyncio.sleep(10)
+        add_pod(api, "early")
+        await asyncio.sleep(10)
+        reasons = [api.objects["pods", name]["status"]["reason"] for name in ("p", "early")]
+        assert (reasons, ready(api), reboots(kubelets)) == (["Terminated", "NodeShutdown"], "False", 0)
+        await asyncio.sleep(60)
+        add_pod(api, "late", initContainers=[{"name": "interrupt", "args": REBOOT_ARGS}], restartPolicy="OnFailure")
+        await asyncio.sleep(120)
+        assert (api.phase("late"), ready(api), reboots(kubelets)) == ("Succeeded", "True", 1)
 
 
 async def test_another_reboot_ends_a_slow_shutdown() -> None:
