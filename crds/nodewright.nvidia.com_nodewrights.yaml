@@ -298,6 +298,9 @@ spec:
                                 - operator
                               x-kubernetes-list-type: atomic
                           x-kubernetes-map-type: atomic
+                        devices:
+                          description: Name of a DRA driver. Like allocatable, but counts the node's devices in its ResourceSlices.
+                          type: string
                       required:
                       - name
                     x-kubernetes-list-type: atomic

@@ -52,6 +52,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get]
+  # Only for health checks with `devices`.
+  - apiGroups: [resource.k8s.io]
+    resources: [resourceslices]
+    verbs: [list, watch]
   # Events of cluster-scoped objects are in the namespace `default`, others in their object's namespace.
   - apiGroups: [events.k8s.io]
     resources: [events]

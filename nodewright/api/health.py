@@ -40,7 +40,7 @@ class PodCheck(Model):
 
 
 class Check(Model):
-    """One health check. It has exactly one of `condition`, `allocatable`, `pod` and `hook`."""
+    """One health check. It has exactly one of `condition`, `allocatable`, `devices`, `pod` and `hook`."""
 
     name: str = Field(
         default="", description="Name that identifies the check in messages.", json_schema_extra={"required": True}
@@ -61,6 +61,15 @@ class Check(Model):
         default=None,
         description="Runs the check on exactly the nodes that match before or after their change. All nodes if unset.",
     )
+    devices: str | None = Field(
+        default=None,
+        description="Name of a DRA driver. Like allocatable, but counts the node's devices in its ResourceSlices.",
+    )
+
+    @property
+    def counted(self) -> str:
+        """The key of the check's amount in a node's baseline, or "" if the check counts nothing."""
+        return f"devices of {self.devices}" if self.devices else self.allocatable or ""
 
 
 class Health(Model):
@@ -87,6 +96,11 @@ class Health(Model):
     approve_after: tuple[int, ...] = Field(
         default=(), description="Batch numbers. After each of these batches, the rollout waits for approval."
     )
+
+    @cached_property
+    def drivers(self) -> tuple[str, ...]:
+        """The drivers whose devices the checks count."""
+        return tuple(sorted({each.devices for each in self.checks if each.devices}))
 
     @cached_property
     def timeout_seconds(self) -> float:

@@ -6,12 +6,13 @@ from typing import Final
 
 from nodewright.api.durations import DurationError, parse_duration
 from nodewright.api.health import DEFAULT_STABLE_FOR, DEFAULT_TIMEOUT, Check, Health
+from nodewright.api.keys import is_dns_subdomain
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.selectors import selector_faults
 from nodewright.api.shape import Fault, child
 
 _PATH: Final = "spec.health"
-_KINDS: Final = ("condition", "allocatable", "pod", "hook")
+_KINDS: Final = ("condition", "allocatable", "devices", "pod", "hook")
 _NAMESPACE: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 
 
@@ -62,7 +63,7 @@ def _are_durations(*texts: str | None) -> bool:
 def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[Fault]:
     kinds = [kind for kind in _KINDS if getattr(check, kind) is not None]
     if len(kinds) != 1:
-        message = "needs exactly one of condition, allocatable, pod and hook"
+        message = "needs exactly one of condition, allocatable, devices, pod and hook"
         yield Fault(path, kinds or None, message, reads=() if kinds else tuple(child(path, kind) for kind in _KINDS))
     if (condition := check.condition) is not None:
         if not condition.type:
@@ -72,6 +73,10 @@ def _check_faults(check: Check, path: str, hooks: Collection[str]) -> Iterator[F
             yield Fault(child(path, "condition", "status"), condition.status or None, message)
     if check.allocatable == "":
         yield Fault(child(path, "allocatable"), None, "is empty; name a resource, such as nvidia.com/gpu")
+    if check.devices is not None and not is_dns_subdomain(check.devices.lower()):
+        yield Fault(
+            child(path, "devices"), check.devices or None, "must be the name of a driver, such as gpu.nvidia.com"
+        )
     if (pod := check.pod) is not None:
         if _NAMESPACE.fullmatch(pod.namespace) is None:
             yield Fault(child(path, "pod", "namespace"), pod.namespace or None, "must be a valid namespace name")

@@ -36,6 +36,7 @@ class Code(StrEnum):
     SOAKING = "Soaking"  # HLT-5
     HEALTH_FAILED = "HealthCheckFailed"  # HLT-4
     HEALTH_UNKNOWN = "HealthUnknown"  # HLT-6
+    DEVICES_UNKNOWN = "DevicesUnknown"  # GUA-4
     TOO_MANY_FAILURES = "TooManyFailures"  # HLT-7
     APPROVAL_REQUIRED = "ApprovalRequired"  # HLT-9
     PULLING = "PullingImages"  # WRK-2

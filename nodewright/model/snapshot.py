@@ -14,6 +14,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault
 from nodewright.model.checked_pods import CheckedPods, no_checked_pods
 from nodewright.model.demand import Rivals
+from nodewright.model.devices import DeviceCounts
 from nodewright.model.hooks import HookReplies
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance
@@ -196,6 +197,8 @@ class Snapshot:
     """The responses of the NodeWright's hooks. If None, no hook is called and every call counts as allowed (HOK-8)."""
     deleted_nodes: Mapping[str, Node] = field(default_factory=dict)
     """The last state, by UID, of the nodes that this process saw being deleted in the middle of a change (GUA-1)."""
+    devices: DeviceCounts | None = None
+    """None if the caller lists no ResourceSlices. `devices` checks then keep their stored result."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Return the running pods that match `podNonInterruptLabels`, by node, or None if not listed yet (INT-4)."""

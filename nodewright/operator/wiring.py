@@ -292,7 +292,7 @@ def _add_leading(
     reconciler = Reconciler(
         stores=stores,
         catalog=catalog,
-        snapshots=Snapshots(stores, catalog, pods, reboots, pods.checked.on_node),
+        snapshots=Snapshots(stores, catalog, pods, reboots, pods.checked.on_node, pods.devices.count),
         engine=outside.engine(settings.for_planning()),
         executor=executor,
         clock=clock,

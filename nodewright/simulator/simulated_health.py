@@ -106,6 +106,7 @@ class SimulatedHealth:
         self._later: dict[tuple[str, str], list[asyncio.TimerHandle]] = {}
         self._pods: dict[tuple[PodQuery, str], CheckedPod] = {}
         self._approved: dict[str, str] = {}
+        self._devices: dict[tuple[str, str], int] = {}
         self._reports = 0
         self.denied: set[tuple[str, str]] = set()
         """The (hook name, node name) pairs for which the hook responds with a denial."""
@@ -116,7 +117,15 @@ class SimulatedHealth:
 
     def added_to(self, snapshot: Snapshot) -> Snapshot:
         """Return the snapshot with the simulated pods and hook responses added, for the health checks to read."""
-        return replace(snapshot, checked_pods=self._pods_on, hooks=_Replies(self.denied) if self.denied else None)
+        return replace(
+            snapshot,
+            checked_pods=self._pods_on,
+            devices=self._devices_on,
+            hooks=_Replies(self.denied) if self.denied else None,
+        )
+
+    def _devices_on(self, driver: str, node: str) -> int:
+        return self._devices.get((driver, node), int(AMOUNT))
 
     def _pods_on(self, query: PodQuery, node: str) -> Sequence[CheckedPod] | None:
         """Return the simulated pod that a `pod` check finds on the node, or None if the check has not begun there."""
@@ -158,7 +167,7 @@ class SimulatedHealth:
             for name, package in self._specs[cr].packages.items()
         ]
         for each, rules in self._rules:
-            fits = bool(check.allocatable) if each.harm is Harm.LOSE_GPUS else is_first or bool(each.rule.container)
+            fits = bool(check.counted) if each.harm is Harm.LOSE_GPUS else is_first or bool(each.rule.container)
             if fits and soaks == (each.harm is Harm.UNHEALTHY_IN_SOAK) and any(map(rules.decide, steps)):
                 return each
         return None
@@ -175,6 +184,8 @@ class SimulatedHealth:
             conditions.append({"type": wanted.type, "status": shown, "lastHeartbeatTime": now})
         elif check.allocatable is not None:
             status["allocatable"] = {check.allocatable: _amount(cr, node, check.allocatable, rule)}
+        elif check.devices is not None:
+            self._devices[check.devices, node.name] = int(_amount(cr, node, check.counted, rule))
         elif check.pod is not None:
             ready = Condition("Ready", str(rule is None), last_transition_time=now)
             meta = ObjectMeta(f"{check.name}-{node.name}", check.pod.namespace)

@@ -11,6 +11,7 @@ from typing import Final
 
 from nodewright.engine.constraints import (
     busy_nodes,
+    devices,
     health,
     hooks,
     migration,
@@ -32,6 +33,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     predecessors.hold,
     resetting.hold,
     health.hold,
+    devices.hold,
     windows.hold,
     busy_nodes.hold,
     hooks.hold_refused,

@@ -62,7 +62,12 @@ def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) 
     if check.condition is not None:
         return _condition(check.condition, facts.node, state)
     if check.allocatable is not None:
-        return _allocatable(check.allocatable, facts, state)
+        now = facts.node.status.allocatable.get(check.allocatable, "0")
+        return _enough(f"allocatable {check.allocatable}", now, state.baseline.get(check.counted), facts)
+    if check.devices is not None:
+        if snapshot.devices is None or (count := snapshot.devices(check.devices, facts.name)) is None:
+            return Result(Verdict.PENDING, f"the ResourceSlices of {check.devices} have not been listed")
+        return _enough(f"the number of {check.counted}", str(count), state.baseline.get(check.counted), facts)
     if check.pod is not None:
         return _pods(check.pod, facts.node, state, snapshot)
     return _hook(check, facts, state, snapshot)
@@ -82,13 +87,12 @@ def _condition(wanted: ConditionCheck, node: Node, state: NodeHealth) -> Result:
     return PASSES
 
 
-def _allocatable(resource: str, facts: NodeFacts, state: NodeHealth) -> Result:
-    now, before = facts.node.status.allocatable.get(resource, "0"), state.baseline.get(resource)
+def _enough(what: str, now: str, before: str | None, facts: NodeFacts) -> Result:
     if before is None or _amount(before) <= 0 or is_new(facts):
-        return PASSES if _amount(now) > 0 else _fails(f"allocatable {resource} is {now}, and must be more than 0")
+        return PASSES if _amount(now) > 0 else _fails(f"{what} is {now}, and must be more than 0")
     if _amount(now) >= _amount(before):
         return PASSES
-    return _fails(f"allocatable {resource} was {before} before the change and is {now} now")
+    return _fails(f"{what} was {before} before the change and is {now} now")
 
 
 def _pods(check: PodCheck, node: Node, state: NodeHealth, snapshot: Snapshot) -> Result:

@@ -68,7 +68,7 @@ def applies(check: Check, node: Node, state: NodeHealth, pick: Pick | None) -> b
     if check.node_selector is not None:
         return False
     is_new = pick is not None and pick.new
-    return check.allocatable is None or is_new or state.baseline.get(check.allocatable, "0") != "0"
+    return not check.counted or is_new or state.baseline.get(check.counted, "" if check.devices else "0") != "0"
 
 
 def is_unconfirmed(pick: Pick | None, node: Node) -> bool:

@@ -52,6 +52,9 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
     before = facts.health or NodeHealth("", Phase.CHANGING)
     allocatable = facts.node.status.allocatable
     now = {check.allocatable: allocatable.get(check.allocatable, "0") for check in health.checks if check.allocatable}
+    if (count := context.snapshot.devices) is not None:
+        found = {check.counted: count(check.devices, facts.name) for check in health.checks if check.devices}
+        now |= {key: str(amount) for key, amount in found.items() if amount is not None}
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
     continues = before.phase is Phase.CHANGING and before.revision == context.revision and facts.unproven
     return replace(
@@ -121,7 +124,7 @@ def health_events(context: Context, facts: NodeFacts) -> tuple[Event, ...]:
             c for c in health.checks if c.node_selector is None and not applies(c, facts.node, state, facts.pick)
         )
         reason = "HealthCheckSkipped"
-        notes = [f"health check {each.name} is skipped: the node has no {each.allocatable}" for each in skipped]
+        notes = [f"health check {each.name} is skipped: the node had no {each.counted}" for each in skipped]
     return tuple(
         Event(EventType.WARNING, reason, "Reconcile", f"{facts.name}: {note}", node=on)
         for note in notes

@@ -24,6 +24,7 @@ from nodewright.model.objects import WorkloadPod
 from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.budget_watches import BudgetWatches
 from nodewright.operator.caches.checked_pods import CheckedPodWatches
+from nodewright.operator.caches.devices import DeviceWatches
 from nodewright.operator.caches.pod_lists import PodLists
 from nodewright.operator.caches.volume_names import VolumeNames
 
@@ -66,6 +67,7 @@ class PodWatches:
         self.budgets = BudgetWatches(client, clock=clock, changed=self.wake)
         self.volumes = VolumeNames(client, changed=self.wake)
         self.lists = PodLists(client, changed=lambda cr: self._ask([cr]))
+        self.devices = DeviceWatches(client, clock=clock, changed=lambda cr: enqueue(cr, True))
         self.checked = CheckedPodWatches(client, clock=clock, changed=lambda cr: enqueue(cr, True))
 
     def start(self, group: TaskGroup) -> None:
@@ -76,6 +78,7 @@ class PodWatches:
         self.volumes.start(group)
         self.lists.start(group)
         self.checked.start(group)
+        self.devices.start(group)
 
     def stop(self) -> None:
         """Stop all watches and clear the cached data."""
@@ -85,6 +88,7 @@ class PodWatches:
         self.volumes.stop()
         self.lists.stop()
         self.checked.stop()
+        self.devices.stop()
         for kept in (self._nodes_of, self._config_of, self._selector_of, self._pods, self._last_seen, self._protected):
             kept.clear()
 
@@ -123,6 +127,7 @@ class PodWatches:
         self.want_selector(cr, "")
         self.lists.want(cr, frozenset())
         self.checked.forget(cr)
+        self.devices.follow(cr, None)
         self._nodes_of.pop(cr, None)
         self._config_of.pop(cr, None)
         self._selector_of.pop(cr, None)

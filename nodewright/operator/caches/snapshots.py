@@ -15,6 +15,7 @@ from nodewright.api.validation import name_faults, validate_nodewright, validate
 from nodewright.model.checked_pods import CheckedPods, no_checked_pods
 from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.demand import Rivals
+from nodewright.model.devices import DeviceCounts
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance, read_maintenance
 from nodewright.model.migration_hold import NO_MIGRATION_HOLD, MigrationHold
@@ -196,9 +197,11 @@ class Snapshots:
         pods: WorkloadPods,
         reboots: RebootInputs = NO_REBOOT_INPUTS,
         checked_pods: CheckedPods = no_checked_pods,
+        devices: DeviceCounts | None = None,
     ) -> None:
         self._reboots = reboots
         self._checked_pods = checked_pods
+        self._devices = devices
         self._stores = stores
         self._catalog = catalog
         self._objects = StoredObjects(stores, pods)
@@ -248,4 +251,5 @@ class Snapshots:
             maintenance=self._catalog.maintenance(),
             rivals=rivals or Rivals(),
             deleted_nodes=self._deleted,
+            devices=self._devices,
         )

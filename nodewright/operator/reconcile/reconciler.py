@@ -190,6 +190,7 @@ class Reconciler:
             self._hooks.planned(cr, plan)
         self._pods.want_selector(cr.name, protected_selector(cr))
         self._pods.checked.follow(cr, plan)
+        self._pods.devices.follow(cr.name, cr)
         if plan.drains is not None:
             self._pods.want_nodes(cr.name, plan.drains, cr.spec.drain_config if cr.spec is not None else None)
         if not plan.is_partial:

@@ -18,7 +18,7 @@ class Guarded(WithHooks, HealthWorld):
     says = HealthWorld.says
 
     def __init__(self, names="abcd", **more):
-        self.deleted = DeletedNodes()
+        self.deleted, self.devices = DeletedNodes(), 8
         super().__init__(*names, **more)
         for name in names:
             self.label(name, pool="gpu")
@@ -51,4 +51,4 @@ class Guarded(WithHooks, HealthWorld):
         super().delete_node(name)
 
     def snapshot(self, cr=CR_NAME):
-        return dataclasses.replace(super().snapshot(cr), deleted_nodes=self.deleted)
+        return dataclasses.replace(super().snapshot(cr), deleted_nodes=self.deleted, devices=lambda *_: self.devices)

@@ -75,3 +75,20 @@ def test_a_node_under_anothers_cordon_is_a_canary_only_if_no_other_is_left(cordo
     world.roll(soak=soak, approveAfter=[1])
     world.wait(2000)
     assert (world.ran("apply"), world.says("Waiting")) == (ran, "ApprovalRequired")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "phase"),
+    [(8, 8, "passed"), (8, 7, "failed"), (8, 0, "failed"), (0, 0, "passed"), (8, None, "verifying")],
+)
+def test_devices_are_counted_before_and_after_the_change(before, after, phase):
+    """HLT-1, GUA-4."""
+    world = Guarded("a")
+    world.devices = None
+    world.roll(checks=[{"name": "gpus", "devices": "gpu.example.com"}])
+    assert (world.ran(), world.says("Waiting")) == ("", "DevicesUnknown")
+    world.devices = before
+    world.run()
+    world.devices = after
+    world.wait(700)
+    assert (world.phases()["a"], "HealthCheckSkipped" in {each.reason for each in world.events}) == (phase, not before)

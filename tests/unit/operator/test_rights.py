@@ -35,6 +35,7 @@ def test_the_operator_may_do_to_the_cluster_what_it_does_and_nothing_else() -> N
         "poddisruptionbudgets": {"list", "watch"},  # SAF-12
         "persistentvolumeclaims": {"get"},  # SAF-14
         "persistentvolumes": {"get"},
+        "resourceslices": {"list", "watch"},  # HLT-1
         "events": {"create", "patch"},
         "tokenreviews": {"create"},
         "subjectaccessreviews": {"create"},
