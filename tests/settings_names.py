@@ -13,6 +13,7 @@ REFUSED: Final[tuple[tuple[str, str, str], ...]] = (
     ("DEFAULT_INTERVAL", "600", "is not a duration"),
     ("PLAN_INTERVAL", "0", "must be at least 1ms"),
     ("IMAGE_PULL_SECRET", "a b", "is not a valid object name"),
+    ("PACKAGE_IMAGE_PULL_POLICY", "Sometimes", "must be one of Always, IfNotPresent, Never"),
     ("PACKAGE_PRIORITY_CLASS_NAME", "High", "is not a valid object name"),
     ("PACKAGE_SERVICE_ACCOUNT_NAME", "ops/packages", "is not a valid object name"),
     ("COPY_DIR_ROOT", "var/lib", "must be an absolute path"),

@@ -16,6 +16,7 @@ agentImage: ghcr.io/nvidia/nodewright/agent:6.4.2
 # defaultInterval: 10m
 # planInterval: 50ms
 # imagePullSecret: registry
+# packageImagePullPolicy: Always
 # packagePriorityClassName: system-node-critical
 # packageServiceAccountName: nodewright-package
 # failedNodesHoldBudget: true

@@ -5,7 +5,6 @@ the same validation errors as the admission webhook (see `api.validation`). Like
 unknown fields and duplicate keys.
 """
 
-import codecs
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from nodewright.api.nodewright import Metadata, NodeWrightSpec, parse_nodewright
 from nodewright.api.selectors import KEY_SYNTAX, is_qualified_name, label_faults
 from nodewright.api.shape import NOT_SEMVER, Fault, needs_quotes, parse_leniently
 from nodewright.api.validation import check_nodewright, check_policy
+from nodewright.encoding import decode_text
 from nodewright.manifests import kubectl_yaml
 from nodewright.manifests.invisible import describe_yaml_error, invisible_hint
 from nodewright.manifests.objects import fill_empty_metadata
@@ -168,18 +168,14 @@ def text_of(file: Path) -> str:
 
     The encoding may be UTF-8, or UTF-16 with a byte order mark, which is what PowerShell's `>` writes.
     """
-    return _decode(file.read_bytes())
+    return decode_text(file.read_bytes())
 
 
 def standard_input() -> str:
     """Return standard input, decoded like a file. Raises ManifestError if it is closed."""
     if sys.stdin is None:
         raise ManifestError("stdin: is closed; pass a file")
-    return _decode(sys.stdin.buffer.read()) if hasattr(sys.stdin, "buffer") else sys.stdin.read()
-
-
-def _decode(raw: bytes) -> str:
-    return raw.decode("utf-16" if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    return decode_text(sys.stdin.buffer.read()) if hasattr(sys.stdin, "buffer") else sys.stdin.read()
 
 
 def documents_in(source: str, text: str) -> Iterator[Document]:

@@ -111,6 +111,7 @@ class PlanSettings:
     reboot_confirm_timeout: float = 300.0
     package_priority_class_name: str = ""
     package_service_account_name: str = ""
+    package_image_pull_policy: str = "Always"
 
 
 class Objects(Protocol):

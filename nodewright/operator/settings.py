@@ -84,6 +84,8 @@ class Settings:
     """`PLAN_INTERVAL`: the shortest time between two reconciles of a NodeWright. Changes in between are merged."""
     image_pull_secret: str = ""
     """`IMAGE_PULL_SECRET`: the image pull Secret of package pods; empty means none."""
+    package_image_pull_policy: str = "Always"
+    """`PACKAGE_IMAGE_PULL_POLICY`: pull policy of package and agent images."""
     package_priority_class_name: str = ""
     """`PACKAGE_PRIORITY_CLASS_NAME`: priority class of package pods; empty means the cluster's default."""
     package_service_account_name: str = ""
@@ -180,6 +182,7 @@ class Settings:
             copy_dir_root=self.copy_dir_root,
             agent_log_root=self.agent_log_root,
             image_pull_secret=self.image_pull_secret,
+            package_image_pull_policy=self.package_image_pull_policy,
             package_priority_class_name=self.package_priority_class_name,
             package_service_account_name=self.package_service_account_name,
             taint_key=self.runtime_required_taint.key,
@@ -278,6 +281,12 @@ def _choice(text: str, *, of: type[E]) -> E:
         raise _InvalidError(f"must be one of {', '.join(of)}") from None
 
 
+def _pull_policy(text: str) -> str:
+    if text not in ("Always", "IfNotPresent", "Never"):
+        raise _InvalidError("must be one of Always, IfNotPresent, Never")
+    return text
+
+
 def _namespace(text: str) -> str:
     if re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", text) is None:
         raise _InvalidError("is not a valid namespace name")
@@ -344,6 +353,7 @@ _VARIABLES: Final[Mapping[str, tuple[str, Callable[[str], object]]]] = {
     "default_interval": ("DEFAULT_INTERVAL", partial(_duration, least=_MINUTE)),
     "plan_interval": ("PLAN_INTERVAL", partial(_duration, least=_MILLISECOND)),
     "image_pull_secret": ("IMAGE_PULL_SECRET", _object_name),
+    "package_image_pull_policy": ("PACKAGE_IMAGE_PULL_POLICY", _pull_policy),
     "package_priority_class_name": ("PACKAGE_PRIORITY_CLASS_NAME", _object_name),
     "package_service_account_name": ("PACKAGE_SERVICE_ACCOUNT_NAME", _object_name),
     "copy_dir_root": ("COPY_DIR_ROOT", _absolute_path),

@@ -27,7 +27,7 @@ class Inputs(msgspec.Struct, frozen=True):
     """The two hashes of a Job's inputs.
 
     `package` covers the version, image, env, resources and `agentImageOverride`. `agent` covers `AGENT_IMAGE`,
-    `IMAGE_PULL_SECRET`, tolerations, priority class and service account.
+    `IMAGE_PULL_SECRET`, tolerations, pull policy, priority class and service account.
     """
 
     package: str
@@ -85,6 +85,8 @@ def _inputs(package: Package, tolerations: Same[Sequence[Toleration]], settings:
     names = (settings.package_priority_class_name, settings.package_service_account_name)
     if any(names):  # left out when unset, so that Jobs of releases without these settings still match
         shared += names
+    if settings.package_image_pull_policy != "Always":
+        shared.append(settings.package_image_pull_policy)
     return Inputs(
         package=_digest(
             {

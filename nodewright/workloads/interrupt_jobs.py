@@ -125,7 +125,7 @@ def interrupt_job(
                 {
                     "name": name,
                     "image": package.agent_image_override or settings.agent_image,
-                    "imagePullPolicy": "Always",
+                    "imagePullPolicy": settings.package_image_pull_policy,
                     "args": [CONTAINER, HOST_ROOT, directory, interrupt_data(each)],
                     "env": env,
                     "securityContext": {"privileged": True},

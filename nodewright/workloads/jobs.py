@@ -235,7 +235,7 @@ def _template(
         configmap = keys.package_configmap_name(cr=cr, package=name, version=version)
         volumes.append({"name": "configmap", "configMap": {"name": configmap}})
     step: dict[str, Any] = {
-        "imagePullPolicy": "Always",
+        "imagePullPolicy": settings.package_image_pull_policy,
         "securityContext": {"privileged": True},
         "volumeMounts": mounts,
     }
@@ -287,7 +287,12 @@ def pod_basics(
         "securityContext": {"runAsUser": 0},  # overrides the image's user: the host's files belong to root
         "tolerations": pod_tolerations(tolerations, settings),
         "containers": [
-            {"name": "done", "image": image, "imagePullPolicy": "Always", "command": ["/bin/sh", "-c", "exit 0"]}
+            {
+                "name": "done",
+                "image": image,
+                "imagePullPolicy": settings.package_image_pull_policy,
+                "command": ["/bin/sh", "-c", "exit 0"],
+            }
         ],
     }
     if package.graceful_shutdown_seconds is not None:

@@ -18,10 +18,7 @@ Images = Mapping[str, str]
 _TTL_SECONDS: Final = 600
 _NOBODY: Final = 65534
 _CONTAINER: Final = {
-    "imagePullPolicy": "Always",
     "command": ["/bin/sh", "-c", "exit 0"],
-    # Explicit, because the defaults of a LimitRange may not fit on a node that is not drained.
-    "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "64Mi"}},
     "securityContext": {
         "allowPrivilegeEscalation": False,
         "readOnlyRootFilesystem": True,
@@ -46,10 +43,12 @@ def pull_job(name: str, cr: CR, node: Node, images: Images, settings: PlanSettin
         "terminationGracePeriodSeconds": 1,
         "securityContext": {"runAsNonRoot": True, "runAsUser": _NOBODY, "seccompProfile": {"type": "RuntimeDefault"}},
         "tolerations": pod_tolerations(tolerations_of(cr), settings),
-        "containers": list(_containers(images)),
+        "containers": list(_containers(images, settings)),
     }
     if settings.image_pull_secret:
         pod["imagePullSecrets"] = [{"name": settings.image_pull_secret}]
+    if settings.package_priority_class_name:
+        pod["priorityClassName"] = settings.package_priority_class_name
     if settings.package_service_account_name:
         pod["serviceAccountName"] = settings.package_service_account_name  # it may carry pull secrets
     labels = {
@@ -69,9 +68,20 @@ def pull_job(name: str, cr: CR, node: Node, images: Images, settings: PlanSettin
     )
 
 
-def _containers(images: Images) -> Iterator[dict[str, Any]]:
+def _containers(images: Images, settings: PlanSettings) -> Iterator[dict[str, Any]]:
+    shared = {"imagePullPolicy": settings.package_image_pull_policy, "resources": _resources(settings), **_CONTAINER}
     used = Counter[str]()
     for image, package in images.items():
         name = f"pull-{package}" if package else "agent"
         used[name] += 1
-        yield {"name": name if used[name] == 1 else f"{name}-{used[name]}", "image": image, **_CONTAINER}
+        yield {"name": name if used[name] == 1 else f"{name}-{used[name]}", "image": image, **shared}
+
+
+def _resources(settings: PlanSettings) -> dict[str, Any]:
+    """Return explicit resources, because the defaults of a LimitRange may not fit on a node that is not drained.
+
+    A kubelet evicts workloads to fit the requests of a system-critical pod, so such a pod requests nothing.
+    """
+    is_critical = settings.package_priority_class_name.startswith("system-")
+    requests = {"cpu": "0", "memory": "0"} if is_critical else {"cpu": "10m", "memory": "16Mi"}
+    return {"requests": requests, "limits": {"cpu": "100m", "memory": "64Mi"}}

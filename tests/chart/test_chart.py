@@ -139,6 +139,7 @@ OTHER_VALUES: Final[Mapping[str, Any]] = {
     "DEFAULT_INTERVAL": "7m",
     "PLAN_INTERVAL": "80ms",
     "IMAGE_PULL_SECRET": "registry",
+    "PACKAGE_IMAGE_PULL_POLICY": "Never",
     "PACKAGE_PRIORITY_CLASS_NAME": "repairs",
     "PACKAGE_SERVICE_ACCOUNT_NAME": "packages",
     "FAILED_NODES_HOLD_BUDGET": False,

@@ -4,7 +4,7 @@ agentImage defaultInterval planInterval imagePullSecret copyDirRoot agentLogRoot
 jobStageTimeout jobBackoffLimit jobTtlSucceeded jobTtlFailed jobRetain enableWebhooks webhookPort legacyCleanupDelay
 publishLegacyMetrics leaderElect metricsPort metricsSecure metricsCertFile metricsKeyFile
 webhookCertFile webhookKeyFile probePort logLevel logFormat
-failedNodesHoldBudget rebootConfirmTimeout packagePriorityClassName hookEndpointsFile
+failedNodesHoldBudget rebootConfirmTimeout packageImagePullPolicy packagePriorityClassName hookEndpointsFile
 {{- end }}
 
 {{/* Rejects what the schema cannot, but the operator would at startup: durations under a minute, and shared ports. */}}
