@@ -24,8 +24,8 @@ class Server:
 
 
 @asynccontextmanager
-async def hook_server(folder: Path, respond=None, *, tls: bool = True):
-    """Serve `await respond(request, body)`; 200 without it."""
+async def hook_server(folder: Path, respond=None, *, tls: bool = True, ssl_context=None):
+    """Serve `await respond(request, body)`; 200 without it. `ssl_context` replaces the generated certificate."""
     server, context = Server(), None
 
     async def handle(request):
@@ -43,7 +43,7 @@ async def hook_server(folder: Path, respond=None, *, tls: bool = True):
     runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=0.1)
     await runner.setup()
     try:
-        await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=context and context.context).start()
+        await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=ssl_context or (context and context.context)).start()
         port = runner.addresses[0][1]
         (folder / "token").write_text(f"{TOKEN}\n")
         server.entry = {"url": f"http{'s' * tls}://127.0.0.1:{port}{PATH}", "tokenFile": str(folder / "token")}

@@ -14,6 +14,7 @@ DEFAULT_TIMEOUT: Final = 10.0
 DEFAULT_INTERVAL: Final = 30.0
 NODE_VARIABLE: Final = re.compile(r"\$node\b")
 """Matches the placeholder for the node's name in a query."""
+_ABSENT: Final = re.compile(r"\babsent(_over_time)?\s*\(")
 
 
 class When(StrEnum):
@@ -86,6 +87,14 @@ def hook_warnings(hooks: Sequence[Hook], known: Collection[str]) -> Iterator[Fau
         if hook.endpoint and hook.endpoint not in known and "://" not in hook.endpoint:
             message = "is not a configured endpoint; add it to hookEndpoints (HOOK_ENDPOINTS_FILE)"
             yield Fault(child("spec.hooks", index, "endpoint"), hook.endpoint, message)
+
+
+def query_warnings(hooks: Sequence[Hook]) -> Iterator[Fault]:
+    """Yield a warning for each `Health` query that passes a node whose metrics are missing."""
+    for index, hook in enumerate(hooks):
+        if hook.when is When.HEALTH and hook.query and not _ABSENT.search(hook.query):
+            message = "passes a node that reports no data, as when its exporter is down; add `or absent(...)`"
+            yield Fault(child("spec.hooks", index, "query"), hook.query, message)
 
 
 def not_called(hooks: Sequence[Hook]) -> str:

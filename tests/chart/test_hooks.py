@@ -12,7 +12,12 @@ API_SERVER, DESK = {"ports": [{"port": 6443}]}, {"ports": [{"port": 8443}]}
 
 def test_the_operator_reads_the_file_that_hook_endpoints_makes(render, tmp_path):
     """HOK-1, CON-27"""
-    endpoints = {"desk": {"url": "https://desk.example/nodes?a=b", "format": "slack"}}
+    more = {"headers": {"X-Scope-OrgID": "1"}, "proxyUrl": "http://proxy.example:3128"}
+    endpoints = {
+        "desk": {"url": "https://desk.example/nodes?a=b", "format": "slack"},
+        "chat": {"url": "https://chat.example", "format": "teams", **more},
+        "mutual": {"url": "https://desk.example", "certFile": "/hooks/tls.crt", "keyFile": "/hooks/tls.key"},
+    }
     manifests = render(f"hookEndpoints={json.dumps(endpoints)}", 'hookSecret="hooks"')
     named = by_name(manifests)
     pod = named["Deployment/nodewright-operator"]["spec"]["template"]["spec"]
@@ -22,6 +27,8 @@ def test_the_operator_reads_the_file_that_hook_endpoints_makes(render, tmp_path)
     (tmp_path / key).write_text(named[f"ConfigMap/{mounted[folder]['configMap']['name']}"]["data"][key])
     endpoint = Endpoints(str(tmp_path / key)).get("desk")
     assert {"url": str(endpoint.url), "format": endpoint.format} == endpoints["desk"]
+    chat = Endpoints(str(tmp_path / key)).get("chat")
+    assert {"headers": dict(chat.headers), "proxyUrl": chat.proxy} == more
     assert mounted["/hooks"]["secret"]["secretName"] == "hooks"
     assert "NetworkPolicy/nodewright-operator-egress" not in named
 
@@ -31,6 +38,6 @@ def test_the_egress_policy_never_leaves_out_the_api_server(render):
     hooks = f"networkPolicy.egress.hookEndpoints={json.dumps([DESK])}"
     named = by_name(render(hooks, f"networkPolicy.egress.apiServer={json.dumps([API_SERVER])}"))
     dns, *rules = named["NetworkPolicy/nodewright-operator-egress"]["spec"]["egress"]
-    assert ({each["port"] for each in dns["ports"]}, rules) == ({53}, [API_SERVER, DESK])
+    assert ({each["port"] for each in dns["ports"]}, rules) == ({53, 5353}, [API_SERVER, DESK])
     with pytest.raises(Exception, match=r"set networkPolicy\.egress\.apiServer too"):
         render(hooks)

@@ -35,5 +35,7 @@ spec:
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
+        - {port: 5353, protocol: UDP} # OpenShift
+        - {port: 5353, protocol: TCP}
     {{- concat $egress.apiServer ($egress.hookEndpoints | default list) | toYaml | nindent 4 }}
 {{- end }}

@@ -30,7 +30,7 @@ class _Calls:
 class Callers:
     """Repeats each hook call every `interval`, for as long as the NodeWright's latest plan requests the call.
 
-    When a call is no longer requested, its last response is dropped within one `interval`.
+    When a call is no longer requested, its last response is dropped when the next call would be due.
     """
 
     def __init__(self, client: HookClient, *, clock: Clock, enqueue: Callable[[str], None]) -> None:
@@ -66,9 +66,9 @@ class Callers:
                 async with self._client.turn(call.hook):
                     if call not in calls.wanted:
                         return
-                    reply = await self._client.send(_message(calls, calls.wanted[call]))
-                self._record(calls, call, reply)
-                await self._clock.sleep(call.hook.interval_seconds)
+                    attempt = await self._client.attempt(_message(calls, calls.wanted[call]))
+                self._record(calls, call, attempt.reply)
+                await self._clock.sleep(max(call.hook.interval_seconds, attempt.retry_after))
         finally:
             calls.running.discard(call)
             calls.replies.pop(call, None)

@@ -17,6 +17,8 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 
 import nodewright
 from controller_runtime.clock import Clock
+from controller_runtime.transport.proxies import SOCKS_ERRORS, is_socks, socks_connector
+from controller_runtime.transport.retry import retry_after
 from nodewright.api.hooks import Hook
 from nodewright.model.hooks import HookReply, Verdict
 from nodewright.operator.hooks.endpoints import Endpoint, EndpointError, Endpoints
@@ -28,10 +30,16 @@ MOST_CALLS_PER_ENDPOINT: Final = 8
 
 It is lower than `MOST_CALLS`, so that an endpoint that hangs cannot block calls to other endpoints.
 """
+LONGEST_WAIT: Final = 600.0
+"""The limit on `Retry-After`, in seconds."""
 _QUERY_PATH: Final = "/api/v1/query"
 _READ_OF_REPLY: Final = 4 * 1024
 _READ_OF_QUERY: Final = 64 * 1024
 _FAILURES: Final = (
+    (
+        (aiohttp.ClientProxyConnectionError, aiohttp.ClientHttpProxyError, *SOCKS_ERRORS),
+        "the connection through the proxy failed; check the endpoint's proxyUrl",
+    ),
     (ssl.SSLCertVerificationError, "the endpoint's TLS certificate is not trusted; check its caFile and host name"),
     (ssl.SSLError, "the TLS handshake failed"),
     (aiohttp.ClientConnectorDNSError, "the endpoint's host name cannot be resolved"),
@@ -50,6 +58,17 @@ class Message:
     body: Mapping[str, object]
     node: str = ""
     content_type: str = "application/json"
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """The result of one call, with what is needed to decide when to repeat it."""
+
+    reply: HookReply
+    status: int | None = None
+    """The HTTP status; None if there was no response."""
+    retry_after: float = 0.0
+    """The seconds for which a failing endpoint asked not to be called."""
 
 
 class HookClient:
@@ -75,12 +94,16 @@ class HookClient:
 
     @asynccontextmanager
     async def turn(self, hook: Hook) -> AsyncIterator[None]:
-        """Wait until the concurrency limits allow another call. Call `send` only inside this context manager."""
+        """Wait until the concurrency limits allow another call. Make calls only inside this context manager."""
         async with self._each[hook.endpoint], self._all:
             yield
 
     async def send(self, message: Message) -> HookReply:
         """Make the call. Any failure results in a reply with the verdict `UNKNOWN`."""
+        return (await self.attempt(message)).reply
+
+    async def attempt(self, message: Message) -> Attempt:
+        """Make the call like `send`, and also return the response's status and `Retry-After`."""
         hook, begun = message.hook, self._clock.monotonic()
         attributes = {
             "nodewright.name": message.nodewright,
@@ -97,31 +120,34 @@ class HookClient:
             record_exception=False,
             set_status_on_exception=False,
         ) as span:
-            reply = await self._try(message)
+            attempt = await self._try(message)
+            reply = attempt.reply
             span.set_attribute("nodewright.hook.result", reply.verdict.value)
             if reply.verdict is Verdict.UNKNOWN:
                 span.set_status(trace.StatusCode.ERROR, reply.text)
         self._calls.labels(hook.endpoint, str(hook.when), reply.verdict.value).inc()
         self._seconds.labels(hook.endpoint).observe(self._clock.monotonic() - begun)
-        return reply
+        return attempt
 
-    async def _try(self, message: Message) -> HookReply:
+    async def _try(self, message: Message) -> Attempt:
         hook = message.hook
         try:
             endpoint = self.endpoints.get(hook.endpoint)
             async with asyncio.timeout(hook.timeout_seconds):
                 response = await _request(endpoint, message)
-            return hook_reply(response, endpoint) if hook.query is None else query_reply(response, endpoint)
+            reply = hook_reply(response, endpoint) if hook.query is None else query_reply(response, endpoint)
+            wait = retry_after(response.retry_after, self._clock) if reply.verdict is Verdict.UNKNOWN else None
+            return Attempt(reply, response.status, min(wait or 0.0, LONGEST_WAIT))
         except EndpointError as error:
             text = str(error)
         except TimeoutError:
             text = f"no response within {hook.timeout_seconds:g}s"
-        except (aiohttp.ClientError, OSError) as error:
+        except (aiohttp.ClientError, OSError, *SOCKS_ERRORS) as error:
             broken = "the connection was closed before the response was complete"
             text = next((text for kind, text in _FAILURES if isinstance(error, kind)), broken)
         except Exception as error:  # noqa: BLE001 - no endpoint may stop the operator, or get its URL into a log
             text = f"the call failed ({type(error).__name__})"
-        return HookReply(Verdict.UNKNOWN, text)
+        return Attempt(HookReply(Verdict.UNKNOWN, text))
 
 
 async def _request(endpoint: Endpoint, message: Message) -> Response:
@@ -137,12 +163,22 @@ async def _request(endpoint: Endpoint, message: Message) -> Response:
         method, body, limit = "GET", None, _READ_OF_QUERY
         path = url.path.rstrip("/").removesuffix(_QUERY_PATH) + _QUERY_PATH
         url = url.with_path(path, keep_query=True).update_query(query=query_for(query, message.node))
-    # A session for each call: calls are seconds apart, and no connection or cookie outlives a change of the endpoint.
+    replaced = {name.lower() for name, _ in endpoint.headers}
+    headers = {name: value for name, value in headers.items() if name.lower() not in replaced} | dict(endpoint.headers)
     async with (
-        aiohttp.ClientSession(auto_decompress=False, timeout=aiohttp.ClientTimeout()) as session,
+        _session(endpoint.proxy) as session,
         session.request(method, url, data=body, headers=headers, ssl=endpoint.tls(), allow_redirects=False) as response,
     ):
         try:
-            return Response(response.status, await response.content.readexactly(limit), is_cut=True)
+            content, is_cut = await response.content.readexactly(limit), True
         except asyncio.IncompleteReadError as whole:
-            return Response(response.status, whole.partial)
+            content, is_cut = whole.partial, False
+        return Response(response.status, content, is_cut, response.headers.get("Retry-After"))
+
+
+def _session(proxy: str | None) -> aiohttp.ClientSession:
+    """Return a session for one call, so that no connection or cookie outlives a change of the endpoint."""
+    socks = socks_connector(proxy) if proxy and is_socks(proxy) else None
+    return aiohttp.ClientSession(
+        connector=socks, proxy=None if socks else proxy, auto_decompress=False, timeout=aiohttp.ClientTimeout()
+    )

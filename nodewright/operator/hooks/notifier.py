@@ -1,41 +1,48 @@
-"""Delivers notifications as CloudEvents or Slack messages, with retries. Rollouts never wait for delivery (HOK-6)."""
+"""Delivers notifications in order, with retries. Rollouts never wait for delivery (HOK-6)."""
 
-import html
 import logging
 from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any, Final
 
 from anyio.abc import TaskGroup
 from prometheus_client import CollectorRegistry, Counter
+from tenacity import AsyncRetrying, RetryCallState, retry_if_exception_type, wait_exponential
 
 from controller_runtime.clock import Clock
-from nodewright.api import keys
 from nodewright.api.hooks import Hook, When
-from nodewright.model.hooks import HookReply, Verdict
+from nodewright.model.hooks import Verdict
 from nodewright.model.snapshot import CR
-from nodewright.model.times import rfc3339
 from nodewright.operator.hooks.callers import stable_id
-from nodewright.operator.hooks.client import HookClient, Message
+from nodewright.operator.hooks.client import Attempt, HookClient
 from nodewright.operator.hooks.endpoints import EndpointError, Format
-from nodewright.operator.hooks.notices import Kind, Notice, Progress
-from nodewright.operator.hooks.replies import printable
+from nodewright.operator.hooks.formats import message_for
+from nodewright.operator.hooks.notices import Notice, Progress
 
 _log = logging.getLogger(__name__)
 RETRY_SECONDS: Final = 600.0
 MOST_QUEUED: Final = 10_000
 """The queue limit of each hook. Beyond it, the oldest notification is dropped."""
 _TRIES_IN_ORDER: Final = 5
-"""After this many tries a notification moves to the back of the queue, so that it cannot block the others."""
+"""After an endpoint has rejected a notification this often, later ones are tried too."""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Queued:
     notice: Notice
     id: str
     time: float
     tries: int = 0
+
+
+class _UndeliveredError(Exception):
+    def __init__(self, attempt: Attempt, *, holds_others: bool) -> None:
+        super().__init__(attempt.reply.text)
+        self.retry_after = attempt.retry_after
+        self.holds_others = holds_others
 
 
 class Notifier:
@@ -83,81 +90,73 @@ class Notifier:
                 queue.append(_Queued(notice, event_id, now))
 
     async def _deliver(self, name: str, hook: Hook) -> None:
-        queue, pause = self._queues[name, hook], 0.0
+        backoff = wait_exponential(max=hook.interval_seconds)
+
+        def pause(state: RetryCallState) -> float:
+            error = state.outcome.exception() if state.outcome else None
+            assert isinstance(error, _UndeliveredError)
+            if state.attempt_number == 1:
+                text = "hook %r cannot notify endpoint %r; retrying for up to ten minutes: %s"
+                _log.warning(text, hook.name, hook.endpoint, error, extra={"cr": name})
+            return max(error.retry_after, backoff(state))
+
+        retrying = AsyncRetrying(retry=retry_if_exception_type(_UndeliveredError), wait=pause, sleep=self._clock.sleep)
+        queue = self._queues[name, hook]
         try:
             while queue:
-                queued = queue.popleft()
-                if self._clock.now().timestamp() - queued.time > RETRY_SECONDS:
-                    self._dropped.labels(hook.endpoint).inc()
-                    continue
-                reply = await self._send(name, hook, queued)
-                if reply is None:
-                    continue
-                if reply.verdict is Verdict.ALLOWED:
-                    pause = 0.0
-                    continue
-                if not pause:
-                    text = "hook %r cannot notify endpoint %r; retrying for up to ten minutes: %s"
-                    _log.warning(text, hook.name, hook.endpoint, reply.text, extra={"cr": name})
-                self._put_back(hook, queue, queued)
-                pause = min(2 * pause or 1.0, hook.interval_seconds)
-                await self._clock.sleep(pause)
+                await retrying(self._send_oldest, name, hook, queue.popleft())
         finally:
             del self._queues[name, hook]
 
-    def _put_back(self, hook: Hook, queue: deque[_Queued], queued: _Queued) -> None:
-        queued.tries += 1
-        if len(queue) == MOST_QUEUED:
-            self._dropped.labels(hook.endpoint).inc()
-        elif queued.tries < _TRIES_IN_ORDER:
-            queue.appendleft(queued)
-        else:
-            queue.append(queued)
+    async def _send_oldest(self, name: str, hook: Hook, oldest: _Queued) -> None:
+        """Send a notification. If the endpoint keeps rejecting it, also send the later ones that it accepts.
 
-    async def _send(self, name: str, hook: Hook, queued: _Queued) -> HookReply | None:
-        """Send one notification. Return None if it is skipped: Slack endpoints get no `node.completed` messages."""
+        Each round starts with the oldest, so an endpoint that recovers between two rounds gets all of them in order.
+        """
         try:
-            is_chat = self._client.endpoints.get(hook.endpoint).format is Format.SLACK
-        except EndpointError:
-            is_chat = False  # the call reports the error
-        if is_chat and queued.notice.kind is Kind.NODE_COMPLETED:
-            return None
+            await self._send(name, hook, oldest)
+        except _UndeliveredError as error:
+            if not error.holds_others:
+                await self._send_later_ones(name, hook)
+            raise
+
+    async def _send_later_ones(self, name: str, hook: Hook) -> None:
+        queue = self._queues[name, hook]
+        for later in list(queue):
+            try:
+                await self._send(name, hook, later)
+            except _UndeliveredError as error:
+                if error.holds_others:
+                    raise
+            else:
+                with suppress(ValueError):  # a full queue has dropped it meanwhile
+                    queue.remove(later)
+
+    async def _send(self, name: str, hook: Hook, queued: _Queued) -> None:
+        """Try a notification once, unless it has expired or its format skips it. Raises `_UndeliveredError`."""
+        if self._clock.now().timestamp() - queued.time > RETRY_SECONDS:
+            self._dropped.labels(hook.endpoint).inc()
+            return
+        message = message_for(name, hook, queued.notice, self._format(hook), event_id=queued.id, time=queued.time)
+        if message is None:
+            return
         async with self._client.turn(hook):
-            return await self._client.send((_chat_line if is_chat else _cloud_event)(name, hook, queued))
+            attempt = await self._client.attempt(message)
+        if attempt.reply.verdict is Verdict.ALLOWED:
+            return
+        if attempt.retry_after or attempt.status in (None, HTTPStatus.TOO_MANY_REQUESTS):
+            raise _UndeliveredError(attempt, holds_others=True)  # the notification itself is not the cause
+        queued.tries += 1
+        raise _UndeliveredError(attempt, holds_others=queued.tries < _TRIES_IN_ORDER)
+
+    def _format(self, hook: Hook) -> Format:
+        try:
+            return self._client.endpoints.get(hook.endpoint).format
+        except EndpointError:
+            return Format.CLOUDEVENTS  # the call reports the error
 
 
 def _notify_hooks(cr: CR) -> list[Hook]:
     if cr.spec is None or cr.meta.deletion_timestamp:
         return []
     return [hook for hook in cr.spec.hooks if hook.when is When.NOTIFY and hook.query is None]
-
-
-def _chat_line(name: str, hook: Hook, queued: _Queued) -> Message:
-    """Build a Slack message. `<`, `>` and `&` are escaped, because Slack reads them as mentions and links."""
-    text = html.escape(printable(f"NodeWright {name}: {queued.notice.message}"), quote=False)
-    return Message(name, hook, {"text": text, "mrkdwn": False}, queued.notice.node)
-
-
-def _cloud_event(name: str, hook: Hook, queued: _Queued) -> Message:
-    """A CloudEvent 1.0 in the structured JSON format."""
-    notice = queued.notice
-    event = {
-        "specversion": "1.0",
-        "id": queued.id,
-        "source": f"/apis/{keys.GROUP}/{keys.VERSION}/{keys.NODEWRIGHT_PLURAL}/{name}",
-        "type": f"com.nvidia.nodewright.{notice.kind}",
-        "subject": notice.node or name,
-        "time": rfc3339(queued.time),
-        "datacontenttype": "application/json",
-        "data": {
-            "id": queued.id,
-            "nodewright": name,
-            "revision": notice.revision,
-            "batch": notice.batch,
-            "node": notice.node,
-            "compartment": notice.compartment,
-            "reason": notice.reason,
-            "message": printable(notice.message),
-        },
-    }
-    return Message(name, hook, event, notice.node, "application/cloudevents+json")

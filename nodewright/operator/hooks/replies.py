@@ -7,6 +7,7 @@ from http import HTTPStatus
 from typing import Final, NamedTuple
 
 import msgspec
+from yarl import URL
 
 from nodewright.api.hooks import NODE_VARIABLE
 from nodewright.model.hooks import HookReply, Verdict
@@ -17,7 +18,11 @@ _HIDDEN: Final = "[hidden]"
 _ESCAPE_SEQUENCE: Final = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)")
 _HAS_SERIES: Final = re.compile(rb'"result"\s*:\s*\[\s*\{')
 _LABEL_ESCAPES: Final = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "'": "\\x27", "`": "\\x60"})
+_QUERY_REMARKS: Final = ("PromQL info", "PromQL warning")
+"""The prefixes of warnings about the query itself. Any other warning means that data may be missing."""
 _SERIES_SHOWN: Final = 3
+_SHORTEST_HEADER: Final = 4
+"""A shorter header value is not masked, because it would match ordinary text."""
 _SHORTEST_KEY: Final = 12
 """A part of a URL's path or query that is at least this long is masked. It may be a secret, as in a Slack webhook."""
 
@@ -28,6 +33,7 @@ class Response(NamedTuple):
     status: int
     body: bytes
     is_cut: bool = False
+    retry_after: str | None = None
 
 
 def query_for(query: str, node: str) -> str:
@@ -53,16 +59,19 @@ class _Data(msgspec.Struct, rename="camel"):
     result: msgspec.Raw
 
 
-class _QueryResult(msgspec.Struct):
+class _QueryResult(msgspec.Struct, rename="camel"):
     status: str
     data: _Data | None = None
     error: str = ""
+    warnings: list[str] | None = None
+    is_partial: bool | None = None
 
 
 def query_reply(response: Response, endpoint: Endpoint) -> HookReply:
     """Convert the response to a Prometheus query to a verdict.
 
-    The verdict is `ALLOWED` if the result is empty, `DENIED` if it has any series, and `UNKNOWN` after an error.
+    The verdict is `ALLOWED` if the result is empty, `DENIED` if it has any series, and `UNKNOWN` after an error. An
+    empty result that may be incomplete is `UNKNOWN` too (HOK-2).
     """
     is_ok = response.status == HTTPStatus.OK
     if is_ok and response.is_cut and _HAS_SERIES.search(response.body):
@@ -72,7 +81,8 @@ def query_reply(response: Response, endpoint: Endpoint) -> HookReply:
         if result.error:
             return HookReply(Verdict.UNKNOWN, _shown(f"the query failed: {result.error}".encode(), endpoint))
         if is_ok and result.status == "success" and result.data is not None:
-            return _series_reply(result.data, endpoint)
+            reply = _series_reply(result.data, endpoint)
+            return _empty_reply(result, endpoint) if reply.verdict is Verdict.ALLOWED else reply
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         pass
     if is_ok:
@@ -98,6 +108,14 @@ def _series_reply(data: _Data, endpoint: Endpoint) -> HookReply:
     return HookReply(Verdict.DENIED, _shown(f"the query returned {len(series)} series: {names}".encode(), endpoint))
 
 
+def _empty_reply(result: _QueryResult, endpoint: Endpoint) -> HookReply:
+    gaps = sorted(each for each in result.warnings or () if not each.startswith(_QUERY_REMARKS))
+    if not gaps and not result.is_partial:
+        return HookReply(Verdict.ALLOWED)
+    text = f"the query returned no series, but the result is partial: {'; '.join(gaps)}".removesuffix(": ")
+    return HookReply(Verdict.UNKNOWN, _shown(text.encode(), endpoint))
+
+
 def _series_name(series: _Series) -> str:
     labels = ",".join(f'{name}="{value}"' for name, value in sorted(series.metric.items()) if name != "__name__")
     return f"{series.metric.get('__name__', '')}{{{labels}}}"
@@ -111,7 +129,7 @@ def _unexpected(response: Response, endpoint: Endpoint) -> HookReply:
 
 
 def _shown(body: bytes, endpoint: Endpoint, *, is_cut: bool = False) -> str:
-    """Return the body as one line of at most 1 KiB. The URL and token are masked, since an endpoint may echo them."""
+    """Return the body as one line of at most 1 KiB. Secrets are masked, since an endpoint may echo them."""
     text = printable(body.decode("utf-8", "replace"))
     secrets = sorted(filter(None, set(_secrets(endpoint))), key=len, reverse=True)
     text = re.sub("|".join(map(re.escape, secrets)), _HIDDEN, text)
@@ -126,6 +144,13 @@ def _secrets(endpoint: Endpoint) -> Iterator[str]:
     yield from (endpoint.token, str(url), url.human_repr(), str(url.origin()), f"{url.host}:{url.port}")
     yield from (path for path in (url.raw_path_qs, url.raw_path, url.path) if path != "/")
     yield from (part for part in (*url.parts, *url.query.values()) if len(part) >= _SHORTEST_KEY)
+    for _, value in endpoint.headers:
+        yield from (part for part in (value, value.rpartition(" ")[2]) if len(part) >= _SHORTEST_HEADER)
+    yield from _passwords(url)
+    yield from _passwords(URL(endpoint.proxy or ""))
+
+
+def _passwords(url: URL) -> Iterator[str]:
     if url.user or url.password:
         yield url.password or ""
         yield base64.b64encode(f"{url.user or ''}:{url.password or ''}".encode()).decode()
