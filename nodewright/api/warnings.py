@@ -12,7 +12,7 @@ from typing import Final
 
 from nodewright.api.deployment_policy import DeploymentPolicySpec, PolicyDefault, StrategyKind
 from nodewright.api.health_validation import health_warnings
-from nodewright.api.hooks import hook_warnings
+from nodewright.api.hooks import hook_warnings, query_warnings
 from nodewright.api.instants import NOT_AN_INSTANT, parse_instant
 from nodewright.api.keys import GROUP, PREFIX, URGENT_UNTIL
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, Sequencing
@@ -111,6 +111,7 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
     if spec.workloads.busy_nodes is BusyNodes.DEFER and not protects_pods:
         message = "has no effect because no pods are protected; set podNonInterruptLabels or honorPodAnnotation: true"
         yield Fault("spec.workloads.busyNodes", "Defer", message)
+    yield from query_warnings(spec.hooks)
     if spec.hooks and settings.hook_endpoints is not None:
         yield from hook_warnings(spec.hooks, settings.hook_endpoints())
     interrupted = [name for name, package in spec.packages.items() if package.interrupt or package.config_interrupts]
