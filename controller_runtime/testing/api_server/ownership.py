@@ -68,7 +68,7 @@ class Ownership:
                 live,
                 applied,
                 manager=request.query["fieldManager"],
-                force=request.query.get("force", "") in ("true", "1"),
+                force=request.is_set("force"),
                 schema=merge_schema(kind),
                 now=moment.now,
                 subresource=subresource,

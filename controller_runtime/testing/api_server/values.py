@@ -39,7 +39,11 @@ class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_watch(self) -> bool:
         """Whether the request opens a watch."""
-        return self.method == "GET" and self.query.get("watch", "") in ("true", "1")
+        return self.method == "GET" and self.is_set("watch")
+
+    def is_set(self, parameter: str) -> bool:
+        """Whether a boolean query parameter is true. Kubernetes reads any value but `0` and `false` as true."""
+        return self.query.get(parameter, "0").lower() not in ("0", "false")
 
 
 class ApiResponse(msgspec.Struct, frozen=True):

@@ -58,7 +58,7 @@ class Watch:
         self._show: Show = show or (lambda stored: encoded(route.kind, stored))
         self._on_close = on_close
         self._pending: list[bytes] = []
-        self._bookmarks = request.query.get("allowWatchBookmarks", "") in ("true", "1")
+        self._bookmarks = request.is_set("allowWatchBookmarks")
         timeout = request.query.get("timeoutSeconds", "")
         self._lifetime = float(timeout) if timeout.isdigit() and timeout != "0" else DEFAULT_TIMEOUT
         self._ends: float | None = None
@@ -139,7 +139,7 @@ class Watch:
     def _begin(self, request: ApiRequest) -> int:
         query = request.query
         asked = query.get("resourceVersion", "")
-        initial = query.get("sendInitialEvents", "")
+        initial = query.get("sendInitialEvents", "").lower()
         match = query.get("resourceVersionMatch", "")
         _check_options(initial, match)
         if asked and not asked.isdigit():

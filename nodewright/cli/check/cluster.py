@@ -6,20 +6,14 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-import msgspec
+from kubernetes_asyncio import client as kubernetes
 
-from controller_runtime.transport import Absent, Resource
+from controller_runtime.transport import Absent
 from nodewright.cli.check.result import Fix, Installation, Result, Verdict
-from nodewright.cli.cluster.session import TIMEOUT
 from nodewright.words import counted, shortened
 
 OLDEST: Final = (1, 30)
 RECOMMENDED: Final = (1, 34)
-_CRD: Final = Resource(
-    "apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition", namespaced=False
-)
-_NAMESPACE: Final = Resource("", "v1", "namespaces", "Namespace", namespaced=False)
-_REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 _CONCURRENT_REVIEWS: Final = 8
 _OPERATOR: Final = "nodewright-operator"
 _ENFORCE: Final = "pod-security.kubernetes.io/enforce"
@@ -28,8 +22,8 @@ _SHOWN: Final = 5
 
 async def kubernetes_version(target: Installation) -> Result:
     """Check that the API server is recent enough."""
-    response = await target.session.client.request("GET", "/version", timeout=TIMEOUT)
-    version = str(msgspec.json.decode(response.body).get("gitVersion", ""))
+    async with target.api() as api:
+        version = (await kubernetes.VersionApi(api).get_code()).git_version or ""
     found = re.match(r"v?(\d+)\.(\d+)", version)
     if found is None:
         return Result(Verdict.SKIPPED, f"cannot read the version {version!r}")
@@ -48,26 +42,30 @@ async def crds(target: Installation) -> Result:
 
     The API server silently drops any field that a CRD lacks.
     """
-    problems, versions = [], set()
-    expected = [each for each in target.expected if each["kind"] == _CRD.kind]
-    for wanted in expected:
-        name, version = wanted["metadata"]["name"], wanted["spec"]["versions"][0]
-        versions.add(version["name"])
-        try:
-            live = msgspec.json.decode(await target.session.client.get(_CRD, name, timeout=TIMEOUT))
-        except Absent:
-            problems.append(f"{name} is missing")
-            continue
-        served = [each for each in live["spec"]["versions"] if each["name"] == version["name"] and each["served"]]
-        if not served:
-            problems.append(f"{name} does not serve {version['name']}")
-        elif missing := list(
-            _missing(version["schema"]["openAPIV3Schema"], served[0]["schema"]["openAPIV3Schema"], "")
-        ):
-            problems.append(f"{name} is older than this plugin and lacks {shortened(missing, _SHOWN)}")
+    expected = {
+        each["metadata"]["name"]: each["spec"]["versions"][0]
+        for each in target.expected
+        if each["kind"] == "CustomResourceDefinition"
+    }
+    versions = {version["name"] for version in expected.values()}
+    async with target.api() as api:
+        problems = [found for name, version in expected.items() if (found := await _crd_problem(api, name, version))]
     if problems:
         return Result(Verdict.FAILED, "; ".join(problems), target.reinstall)
     return Result(Verdict.OK, f"{counted(len(expected), 'CRD')} serve {', '.join(sorted(versions))} with every field")
+
+
+async def _crd_problem(api: kubernetes.ApiClient, name: str, version: Mapping[str, Any]) -> str | None:
+    try:
+        live = await kubernetes.ApiextensionsV1Api(api).read_custom_resource_definition(name)
+    except Absent:
+        return f"{name} is missing"
+    served = [each for each in live.spec.versions if each.name == version["name"] and each.served]
+    if not served:
+        return f"{name} does not serve {version['name']}"
+    schema = api.sanitize_for_serialization(served[0].schema.open_apiv3_schema)
+    missing = list(_missing(version["schema"]["openAPIV3Schema"], schema, ""))
+    return f"{name} is older than this plugin and lacks {shortened(missing, _SHOWN)}" if missing else None
 
 
 def _missing(wanted: Mapping[str, Any], live: Mapping[str, Any], path: str) -> Iterator[str]:
@@ -86,25 +84,21 @@ def _missing(wanted: Mapping[str, Any], live: Mapping[str, Any], path: str) -> I
 async def permissions(target: Installation) -> Result:
     """Ask the API server whether the operator's service account has every permission that the operator needs."""
     account = target.pod_spec.get("serviceAccountName", _OPERATOR)
-    subject = {
-        "user": f"system:serviceaccount:{target.namespace}:{account}",
-        "groups": ["system:serviceaccounts", f"system:serviceaccounts:{target.namespace}", "system:authenticated"],
-    }
+    user = f"system:serviceaccount:{target.namespace}:{account}"
+    groups = ["system:serviceaccounts", f"system:serviceaccounts:{target.namespace}", "system:authenticated"]
     slots = asyncio.Semaphore(_CONCURRENT_REVIEWS)
 
-    async def is_allowed(attributes: Mapping[str, str]) -> bool:
-        review = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SubjectAccessReview",
-            "spec": {**subject, "resourceAttributes": attributes},
-        }
+    async def is_allowed(attributes: kubernetes.V1ResourceAttributes) -> bool:
+        spec = kubernetes.V1SubjectAccessReviewSpec(user=user, groups=groups, resource_attributes=attributes)
         async with slots:
-            response = await target.session.client.request("POST", _REVIEWS, body=review, timeout=TIMEOUT)
-        return bool(msgspec.json.decode(response.body)["status"].get("allowed"))
+            review = await reviews.create_subject_access_review(kubernetes.V1SubjectAccessReview(spec=spec))
+        return bool(review.status.allowed)
 
     needed = list(_needed_permissions(target))
-    allowed = [await is_allowed(needed[0])]  # if reviews are forbidden, fail after one request
-    allowed += await asyncio.gather(*map(is_allowed, needed[1:]))
+    async with target.api() as api:
+        reviews = kubernetes.AuthorizationV1Api(api)
+        allowed = [await is_allowed(needed[0])]  # if reviews are forbidden, fail after one request
+        allowed += await asyncio.gather(*map(is_allowed, needed[1:]))
     denied = [_describe(each) for each, granted in zip(needed, allowed, strict=True) if not granted]
     if denied:
         message = f"service account {account} may not {shortened(list(dict.fromkeys(denied)), _SHOWN)}"
@@ -112,7 +106,7 @@ async def permissions(target: Installation) -> Result:
     return Result(Verdict.OK, f"service account {account} has all {len(needed)} permissions")
 
 
-def _needed_permissions(target: Installation) -> Iterator[dict[str, str]]:
+def _needed_permissions(target: Installation) -> Iterator[kubernetes.V1ResourceAttributes]:
     for role in target.expected:
         if role["kind"] not in ("Role", "ClusterRole") or role["metadata"]["name"] != _OPERATOR:
             continue
@@ -121,25 +115,27 @@ def _needed_permissions(target: Installation) -> Iterator[dict[str, str]]:
             parts = (rule["apiGroups"], rule["resources"], rule.get("resourceNames", [""]), rule["verbs"])
             for group, path, name, verb in itertools.product(*parts):
                 resource, _, subresource = path.partition("/")
-                what = {"group": group, "resource": resource, "subresource": subresource, "name": name}
-                yield {**what, "verb": verb, "namespace": namespace}
+                yield kubernetes.V1ResourceAttributes(
+                    group=group, resource=resource, subresource=subresource, name=name, verb=verb, namespace=namespace
+                )
 
 
-def _describe(attributes: Mapping[str, str]) -> str:
-    resource = ".".join(filter(None, (attributes["resource"], attributes["group"])))
-    return f"{attributes['verb']} {'/'.join(filter(None, (resource, attributes['subresource'])))}"
+def _describe(attributes: kubernetes.V1ResourceAttributes) -> str:
+    resource = ".".join(filter(None, (attributes.resource, attributes.group)))
+    return f"{attributes.verb} {'/'.join(filter(None, (resource, attributes.subresource)))}"
 
 
 async def pod_security(target: Installation) -> Result:
     """Check that the namespace admits privileged pods, which every stage needs."""
     name = target.namespace
     try:
-        namespace = msgspec.json.decode(await target.session.client.get(_NAMESPACE, name, timeout=TIMEOUT))
+        async with target.api() as api:
+            namespace = await kubernetes.CoreV1Api(api).read_namespace(name)
     except Absent:
         return Result(
             Verdict.FAILED, f"namespace {name} does not exist", Fix("specify the operator's namespace with -n")
         )
-    level = namespace["metadata"].get("labels", {}).get(_ENFORCE)
+    level = (namespace.metadata.labels or {}).get(_ENFORCE)
     fix = Fix("allow privileged pods there:", f"kubectl label namespace {name} {_ENFORCE}=privileged --overwrite")
     if level is None:
         message = f"namespace {name} sets no Pod Security level, so the cluster's default may reject package pods"

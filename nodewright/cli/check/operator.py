@@ -3,15 +3,12 @@
 import time
 from typing import Final
 
-import msgspec
+from kubernetes_asyncio import client as kubernetes
 
 from controller_runtime.transport import Absent, ApiError
 from nodewright.api import keys
 from nodewright.cli.check.result import Fix, Installation, Result, Verdict
 from nodewright.cli.cluster import namespaces
-from nodewright.cli.cluster.session import TIMEOUT
-from nodewright.cli.cluster.view import seconds_of
-from nodewright.operator.caches import api_resources as resources
 
 _CLOCK_SKEW: Final = 15.0
 """Seconds by which this machine's clock may be ahead of the operator's."""
@@ -56,14 +53,15 @@ async def leader(target: Installation) -> Result:
         deployment = target.deployment["metadata"]["name"]
         fix = Fix("find the cause in the operator's log:", f"kubectl logs -n {namespace} deployment/{deployment}")
     try:
-        raw = await target.session.client.get(resources.LEASE, name, namespace=namespace, timeout=TIMEOUT)
+        async with target.api() as api:
+            stored = await kubernetes.CoordinationV1Api(api).read_namespaced_lease(name, namespace)
     except Absent:
         return Result(Verdict.FAILED, f"no operator has created the Lease {namespace}/{name}", fix)
-    lease = msgspec.json.decode(raw).get("spec", {})
-    holder, age = lease.get("holderIdentity"), time.time() - (seconds_of(lease.get("renewTime")) or 0.0)
+    lease = stored.spec or kubernetes.V1LeaseSpec()
+    holder, age = lease.holder_identity, time.time() - (lease.renew_time.timestamp() if lease.renew_time else 0.0)
     if not holder:
         return Result(Verdict.FAILED, f"no operator holds the Lease {namespace}/{name}", fix)
-    if age > lease.get("leaseDurationSeconds", 0) + _CLOCK_SKEW:
+    if age > (lease.lease_duration_seconds or 0) + _CLOCK_SKEW:
         message = f"{holder} last renewed the Lease {namespace}/{name} {age:.0f} s ago, by this machine's clock"
         return Result(Verdict.FAILED, message, fix)
     return Result(Verdict.OK, f"{holder} holds the Lease")
@@ -74,9 +72,11 @@ async def webhooks(target: Installation) -> Result:
 
     The check creates an invalid NodeWright as a dry run, and expects the validating webhook to reject it.
     """
-    path = resources.NODEWRIGHT.path()
     try:
-        await target.session.client.request("POST", path, query={"dryRun": "All"}, body=_PROBE, timeout=TIMEOUT)
+        async with target.api() as api:
+            await kubernetes.CustomObjectsApi(api).create_cluster_custom_object(
+                keys.GROUP, keys.VERSION, keys.NODEWRIGHT_PLURAL, _PROBE, dry_run="All"
+            )
     except ApiError as error:
         if "failed calling webhook" in error.message:
             fix = Fix(

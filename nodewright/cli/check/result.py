@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-from nodewright.cli.cluster.session import Session
+from controller_runtime.transport.typed import TypedClient
+from nodewright.cli.cluster.session import TIMEOUT, Session
 
 
 class Verdict(StrEnum):
@@ -44,6 +45,10 @@ class Installation:
     """The objects that this version of the program would install."""
     deployment: dict[str, Any] | None
     """The operator's Deployment; None if the operator runs outside the cluster or Deployments cannot be listed."""
+
+    def api(self) -> TypedClient:
+        """Return a client for typed APIs over the session's connection. Use it with `async with`."""
+        return TypedClient(self.session.client, timeout=TIMEOUT)
 
     @property
     def pod_spec(self) -> dict[str, Any]:
