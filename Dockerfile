@@ -3,7 +3,7 @@
 # docker build -t nodewright-operator .
 #
 # Pin the base by its digest: --build-arg PYTHON_IMAGE=python:3.11-slim@sha256:… ; any image with Python 3.11 or later at a python3 on the
-# PATH will do, docs/image.md tells how one is made of Debian's packages.
+# PATH will do, docs/install.md tells how one is made of Debian's packages.
 ARG PYTHON_IMAGE=python:3.11-slim
 
 FROM ${PYTHON_IMAGE} AS build

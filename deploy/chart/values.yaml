@@ -1,6 +1,6 @@
-# values.schema.json validates every value and rejects unknown ones. docs/chart.md explains them.
+# values.schema.json validates every value and rejects unknown ones. docs/install.md explains them.
 
-# The default operator and agent images are not published. Build your own: see docs/chart.md.
+# The default operator and agent images are not published. Build your own: see docs/install.md.
 image:
   repository: ghcr.io/nvidia/nodewright/operator
   tag: "" # default: the chart's appVersion

@@ -261,7 +261,7 @@ def test_a_duration_of_a_minute_is_long_enough_however_it_is_written(render: Ren
     ],
 )
 def test_a_value_that_the_operator_takes_the_chart_takes_too(render: Render, values: str, variable: str) -> None:
-    """CON-26, CON-27: also a number in quotes, as the user document writes this one."""
+    """CON-26, CON-27: also a number in quotes."""
     written = environment(render(values))
     assert written[variable] == values.partition("=")[2].strip('"')
     Settings.from_environment({**written, **AGENT})

@@ -1,6 +1,4 @@
-"""A real API server takes the CRDs, fills in the defaults, keeps what the user wrote and refuses what OpenAPI can
-(issue 3, item 5).
-"""
+"""A real API server accepts the CRDs, fills in defaults, keeps given values and enforces the schema."""
 
 import copy
 import json

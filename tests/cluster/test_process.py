@@ -226,7 +226,7 @@ async def test_an_operator_that_is_killed_goes_on_where_it_was(s: Scenario) -> N
 
 @scenario(within=120, exclusive=True)
 async def test_sigterm_ends_the_leader_with_code_0_and_frees_the_lease(s: Scenario) -> None:
-    """CON-26, issue item 7: nothing is lost, and the next one leads at once."""
+    """CON-26: nothing is lost, and the next one leads at once."""
     (node,) = await s.nodes(1)
     s.rules("container=~.*-apply:hang")
     await s.apply({"tuning": package()})

@@ -83,7 +83,7 @@ def test_a_strategy_tells_its_kind_and_parameters() -> None:
 
 
 def test_an_empty_node_selector_selects_every_node_and_an_empty_pod_selector_protects_no_pod() -> None:
-    """ROL-1, INT-4: the asymmetry is the user document's."""
+    """ROL-1, INT-4: the asymmetry is intended."""
     spec = spec_of({"nodeSelectors": {}, "podNonInterruptLabels": {}})
     assert spec.node_selector_matcher({"any": "thing"})
     assert not spec.protected_pod_matcher({"any": "thing"})
@@ -111,7 +111,7 @@ def test_a_package_gives_its_text_as_values_and_keeps_it_as_written() -> None:
 
 
 def test_a_duration_of_zero_may_stand_without_quotes() -> None:
-    """The user's document writes `stageTimeout: 0`, of which YAML makes a number."""
+    """YAML reads `stageTimeout: 0` as a number."""
     spec = spec_of({"packages": {"tuning": {"stageTimeout": 0, "gracefulShutdown": 30}}, "drainConfig": {"timeout": 0}})
     assert (spec.packages["tuning"].stage_timeout_seconds, spec.drain_config.timeout_seconds) == (0.0, 0.0)
     assert "spec.packages[tuning].gracefulShutdown: '30' is not a duration; write it like 30s, 10m or 1h30m" in [

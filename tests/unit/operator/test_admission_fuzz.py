@@ -217,7 +217,7 @@ def test_heads_of_all_kinds_are_answered(
     assert status < 500, answer
 
 
-# The list of the issue: each gets an answer that says what is wrong.
+# Each of these inputs gets an answer that says what is wrong.
 WRONG_KIND: Final = review(cr({}), kind=keys.DEPLOYMENT_POLICY_KIND)
 OLD_REVIEW: Final = {**review(cr({})), "apiVersion": "admission.k8s.io/v1beta1"}
 OLD_OBJECT: Final = review(

@@ -1,6 +1,4 @@
-"""The user document's example as a CR, a node, and an entry: the state of the cluster that the
-tests here start from.
-"""
+"""The example NodeWright, node and entry that the tests here start from."""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,4 @@
-"""The whole Job of the user document's `tuning` package, written out: what package images, agents and the plugin see
+"""The whole Job of the example `tuning` package, written out: what package images, agents and the plugin see
 (CON-17a too).
 """
 
