@@ -71,7 +71,7 @@ def query_reply(response: Response, endpoint: Endpoint) -> HookReply:
     """Convert the response to a Prometheus query to a verdict.
 
     The verdict is `ALLOWED` if the result is empty, `DENIED` if it has any series, and `UNKNOWN` after an error. An
-    empty result that may be incomplete is `UNKNOWN` too (HOK-2).
+    empty result that may be incomplete is `UNKNOWN` too (GUA-4).
     """
     is_ok = response.status == HTTPStatus.OK
     if is_ok and response.is_cut and _HAS_SERIES.search(response.body):

@@ -130,7 +130,7 @@ def test_an_invalid_entry_names_the_field_and_no_secret(tmp_path, entry, error):
     ],
 )
 async def test_an_empty_result_allows_only_if_it_is_complete(tmp_path, series, marks, verdict, text):
-    """HOK-2"""
+    """HOK-2, GUA-4"""
     body = json.dumps({"status": "success", "data": {"resultType": "vector", "result": series}, **marks})
     async with hook_server(tmp_path, responding(200, body), tls=False) as server:
         reply = await ask(tmp_path, server.entry, query="up == 0")
