@@ -55,6 +55,10 @@ class Claims:
         self.spoken.append((name, claim))
         self._told.append(0)
 
+    def only(self, names: tuple[str, ...]) -> None:
+        """Drop all other claims. Call this before the first write."""
+        self.spoken = [each for each in self.spoken if each[0] in names]
+
     def see(self, moment: Write, cluster: ClusterState) -> list[str]:
         """What this write contradicts."""
         found = []

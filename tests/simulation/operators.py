@@ -33,6 +33,7 @@ class Process:
         *,
         elect: bool,
         settings: dict[str, Any],
+        **outside: Any,
     ) -> None:
         self.replica = replica
         self.agent = f"operator-{replica}.{start}"
@@ -59,6 +60,7 @@ class Process:
             tracing=set_up_tracing(service_name="", service_version="", service_instance="", environ={}),
             clock=self.clock,
             identity=f"operator-{replica}",
+            **outside,
         )
         self.failure: BaseException | None = None
         self.exit_code: int | None = None

@@ -140,6 +140,8 @@ class World:
         self.happenings = Happenings(self)
         self._enough = asyncio.Event()
         self.mending = False
+        self.outside: dict[str, Any] = {}
+        """Further fields for each operator's `Outside`."""
 
     # --- the whole of it ---------------------------------------------------------------------------------------
 
@@ -324,7 +326,7 @@ class World:
         """Start a replica with empty memory."""
         start = self._starts[number] = self._starts.get(number, 0) + 1
         drawn = self.scenario
-        process = Process(self.server, number, start, elect=drawn.elect, settings=dict(drawn.settings))
+        process = Process(self.server, number, start, elect=drawn.elect, settings=dict(drawn.settings), **self.outside)
         self.processes[number] = self.agents[process.agent] = process
         self._jobs.append(process.task)
         self.note(f"--- {process.agent} starts")

@@ -1,0 +1,95 @@
+"""Plays combined histories. A single one is printed as a timeline. The exit code is 1 if one fails.
+
+python -m tests.simulation.combined 17
+python -m tests.simulation.combined guarded/soaking/edit-version
+python -m tests.simulation.combined 0-499 '*/*/*' --processes 2
+"""
+
+import argparse
+import fnmatch
+import gc
+import json
+import logging
+import os
+import re
+import sys
+import time
+import traceback
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import asdict
+from multiprocessing import get_context
+from pathlib import Path
+
+from controller_runtime.memory import THRESHOLDS
+from tests.simulation.combined.generator import draw
+from tests.simulation.combined.scenario import Combined
+from tests.simulation.combined.table import CELLS, cell
+from tests.simulation.combined.world import CombinedWorld
+from tests.simulation.world import Report, play
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("histories", nargs="+", help="a seed, a range of seeds, a pattern of cells, or a JSON file")
+    parser.add_argument("--every", type=int, default=1, metavar="N", help="play only every Nth history")
+    parser.add_argument("--processes", type=int, default=1)
+    parser.add_argument("--tell", action="store_true", help="print the timeline of each history that fails")
+    arguments = parser.parse_args()
+    if os.environ.get("PYTHONHASHSEED") != "0":
+        os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})
+    names = [name for each in arguments.histories for name in _expand(each)][:: arguments.every]
+    if not names:
+        parser.error("no history matches; a cell looks like plain/rebooting/taint")
+    logging.disable(logging.CRITICAL)
+    gc.set_threshold(*THRESHOLDS)
+    kinds, failed, spent = defaultdict(list), 0, 0.0
+    with get_context("fork").Pool(arguments.processes) as pool:
+        for name, (report, seconds) in zip(names, pool.imap(_play, names), strict=True):
+            failed, spent = failed + report.failed, spent + seconds
+            if len(names) == 1 or (arguments.tell and report.failed):
+                print(f"=== {name}", *_described(scenario_of(name)), *report.history, sep="\n")
+            for problem in report.problems:
+                print(f"{name}: {problem}", flush=True)
+                kinds[problem.partition(":")[0]].append(name)
+    for kind, found in sorted(kinds.items()):
+        print(f"{len(found):4} x {kind}: {' '.join(found[:6])}")
+    print(f"{failed} of {len(names)} histories failed ({spent:.1f} s of CPU)")
+    return 1 if failed else 0
+
+
+def scenario_of(name: str) -> Combined:
+    if name.endswith(".json"):
+        return Combined.load(Path(name))
+    return draw(int(name)) if name.isdigit() else cell(name)
+
+
+def _expand(pattern: str) -> list[str]:
+    if seeds := re.fullmatch(r"(\d+)(?:-(\d+))?", pattern):
+        return [str(seed) for seed in range(int(seeds[1]), int(seeds[2] or seeds[1]) + 1)]
+    return [pattern] if pattern.endswith(".json") else fnmatch.filter(CELLS, pattern)
+
+
+def _play(name: str) -> tuple[Report, float]:
+    begun = time.process_time()
+    try:
+        report = play(scenario_of(name), kind=CombinedWorld, stop_early=False)
+    except Exception:  # noqa: BLE001 - the other histories still run
+        report = Report(0, [f"crash: {traceback.format_exc(-4)}"])
+    return report, time.process_time() - begun
+
+
+def _described(scenario: Combined) -> Iterator[str]:
+    fields = asdict(scenario)
+    for name, spec in fields.pop("crs").items():
+        fields[name] = {
+            key: each for key, each in spec.items() if each and key not in ("nodeSelectors", "podNonInterruptLabels")
+        }
+    fields["installed"] = [f"{name} {each['version']}" for name, each in scenario.installed.items()]
+    for name, value in fields.items():
+        if value and name not in ("seed", "happenings", "needs_moments", "operators"):
+            yield f"{name}: {json.dumps(value)}".replace('"', "")
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,68 @@
+"""GUA-5: an approval covers what the approver saw. The generated manifests ask for one after the first batch."""
+
+from tests.simulation.combined.judge.check import Check, Problems, Start, names
+from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run, Spec
+
+
+class Approvals(Check):
+    def __init__(self, record: Record) -> None:
+        super().__init__(record)
+        self._begun: dict[Rollout, dict[Host, float]] = {}
+        """When each host began the current revision."""
+        self._canaries: dict[Rollout, list[Host]] = {}
+
+    def revised(self, rollout: Rollout) -> Problems:
+        in_progress = (host for each, host, change in self.record.changes() if each is rollout and change.begun_at)
+        self._begun[rollout] = {
+            host: self.record.now for host in in_progress if host.cordoned or not rollout.missing(host)
+        }
+        self._canaries[rollout] = []
+        return ()
+
+    def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:
+        self._begun[rollout].setdefault(host, self.record.now)
+        return ()
+
+    def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
+        began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
+        if (
+            began > rollout.health_edited_at
+            and host.disturbed_at == NEVER
+            and host.serves
+            and not rollout.missing(host)
+        ):
+            self._canaries[rollout].append(host)
+        return ()
+
+    def started(self, start: Start) -> Problems:
+        record, rollout, begun = self.record, start.rollout, self._begun[start.rollout]
+        compartment, peers = record.compartment(rollout, start.host), record.peers(rollout, start.host)
+        if not (start.joins and rollout.health and compartment) or start.host in begun:
+            return
+        if max(record.regrouped_at, rollout.health_edited_at) > rollout.revised_at:
+            return
+        if "strategy" in compartment and not any(each in begun for each in record.hosts.values()):
+            yield from self._first_batch(start, compartment["strategy"], peers)
+        canaries = [each for each in self._canaries[rollout] if each in peers]
+        if not canaries or not rollout.health.get("approveAfter"):
+            return
+        if rollout.approved_at < min(
+            at for each, at in begun.items() if record.compartment(rollout, each) == compartment
+        ):
+            yield f"GUA-5 unapproved: {start}, and no approval has followed the canary {names(canaries)}"
+        elif rollout.approved_at < rollout.repackaged_at < max(begun[each] for each in canaries) - 30:
+            yield f"GUA-5 other-image: {start} with an image or environment that no approval covers"
+
+    def _first_batch(self, start: Start, strategy: Spec, peers: list[Host]) -> Problems:
+        if any(each.get("topology", {}).get("together") for each in self.record.policies.values()):
+            return
+        rollout, (sizes,) = start.rollout, strategy.values()
+        batch = [
+            each
+            for each in peers
+            if each.cordoned_by(rollout.name)
+            and each.disturbed_at == NEVER
+            and each.changes[rollout.name].started_at >= rollout.revised_at
+        ]
+        if len(batch) >= sizes["initialBatch"]:
+            yield f"GUA-5 first-batch: {start}, although the revision's first batch already has {names(batch)}"

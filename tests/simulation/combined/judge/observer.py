@@ -1,0 +1,145 @@
+"""Keeps the record up to date, and calls the checks on each occasion."""
+
+from collections.abc import Callable
+from typing import Any
+
+from tests.faults.reading import KEY, spec, status
+from tests.simulation.combined.judge.admission import Admission
+from tests.simulation.combined.judge.approvals import Approvals
+from tests.simulation.combined.judge.bad_changes import BadChanges
+from tests.simulation.combined.judge.budget import Budget
+from tests.simulation.combined.judge.check import Start
+from tests.simulation.combined.judge.evidence import Evidence
+from tests.simulation.combined.judge.failures import Failures
+from tests.simulation.combined.judge.reasons import Reasons
+from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.stranding import Stranding
+
+CHECKS = (Budget, Admission, BadChanges, Evidence, Approvals, Stranding, Reasons, Failures)
+_SHOWN = ("Ready", "Stalled", "Waiting", "DeletionBlocked")
+
+
+class Observer:
+    """`note` gets the lines of the timeline, and `complain` the problems."""
+
+    def __init__(self, record: Record, note: Callable[[str], None], complain: Callable[[str], None]) -> None:
+        self.record, self._note, self._complain = record, note, complain
+        self.checks = [check(record) for check in CHECKS]
+
+    def call(self, occasion: str, *arguments: Any) -> None:
+        for check in self.checks:
+            for problem in getattr(check, occasion)(*arguments):
+                self._complain(problem)
+
+    def time_passed(self) -> None:
+        for rollout, host, change in self.record.changes():
+            is_set_aside = host.ignored or host.reported(rollout.name) == "erroring"
+            if host.serves and is_set_aside and not host.running and self.record.known(host.disturbed_at):
+                change.in_batch = change.may_disrupt = False
+            self._close_if_over(rollout, host)
+        self.call("time_passed")
+
+    def nodewright_written(self, name: str, stored: Any) -> None:
+        record = self.record
+        if stored is None:
+            self._note(f"{name} is gone")
+            del record.rollouts[name]
+            for host in record.hosts.values():
+                host.changes.pop(name, None)
+            return
+        rollout = record.rollouts.setdefault(name, Rollout(name, {"packages": {}}))
+        paused = any(stored.metadata.annotations.get(f"{KEY}/{key}") == "true" for key in ("pause", "disable"))
+        manifest = (spec(stored), paused, stored.metadata.deletion_timestamp is not None)
+        if manifest != (rollout.spec, rollout.paused, rollout.deleting):
+            if rollout.spec.get("health") != spec(stored).get("health"):
+                rollout.health_edited_at = record.now
+            wanted, packages = rollout.wanted, rollout.spec["packages"]
+            rollout.spec, rollout.paused, rollout.deleting = manifest
+            rollout.edited_at = record.now
+            if packages != rollout.spec["packages"]:
+                rollout.repackaged_at = record.now
+            if wanted != rollout.wanted:
+                rollout.revised_at = record.now
+                self.call("revised", rollout)
+        before = _summary(rollout)
+        conditions = status(stored).get("conditions", ())
+        rollout.conditions = {each["type"]: each for each in conditions if each["status"] == "True"}
+        if _summary(rollout) not in (before, ""):
+            self._note(f"{name} reports {_summary(rollout)}")
+        self.call("published", rollout)
+
+    def node_written(self, name: str, node: Any, *, by_operator: bool) -> None:
+        record = self.record
+        if node is None:
+            record.hosts[name].gone_at = record.now
+            return
+        host = record.hosts.setdefault(name, Host(name, node, record.now, is_new=True))
+        before = Host(name, host.node, host.joined_at, is_new=host.is_new)
+        host.node = node
+        host.is_new &= any(taint.key == KEY for taint in node.spec.taints)
+        if host.serves != before.serves:
+            host.serving_changed_at = record.now
+        if host.cordoned != before.cordoned:
+            host.active_at, host.uncordoned_by_operator = record.now, by_operator
+        if host.ready:
+            host.ailments.pop("ready", None)
+        else:
+            host.ailments.setdefault("ready", record.now)
+        if by_operator:
+            for rollout in record.rollouts.values():
+                self._operator_wrote(rollout, before, host)
+
+    def stage_began(self, host: Host, run: Run) -> None:
+        if (rollout := self.record.rollouts.get(run.cr)) is None:
+            return
+        is_prompt = self.record.now - run.ordered_at < 2
+        change = self._start(rollout, host, disrupts=host.cordoned, served=host.serves and is_prompt)
+        self.call("stage_began", rollout, host, run)
+        change.begun_at = change.begun_at or self.record.now
+        change.ran_at, change.back_at, change.accepted = self.record.now, None, False
+        if change.failed_stage.startswith(f"{run.package} "):
+            change.failed_stage = ""
+
+    def _operator_wrote(self, rollout: Rollout, before: Host, host: Host) -> None:
+        name, change = rollout.name, host.changes.get(rollout.name)
+        if host.cordoned_by(name) and not before.cordoned_by(name):
+            self._note(f"{host.name} is cordoned by {name}")
+            self._start(rollout, host, disrupts=True, served=before.serves)
+        elif before.cordoned_by(name) and not host.cordoned_by(name) and change is not None:
+            self._note(f"{host.name} is uncordoned by {name}")
+            change.in_batch, change.may_disrupt, change.back_at = False, False, self.record.now
+            self.call("uncordoned", rollout, host, change)
+        reported = host.reported(name)
+        if reported != before.reported(name):
+            host.active_at = self.record.now
+            if reported != "in_progress" and (change is not None or reported != "waiting"):
+                self._note(f"{host.name} reads {reported or 'nothing'} for {name}")
+            if reported == "complete" and change is not None:
+                self.call("completed", rollout, host, change)
+        self._close_if_over(rollout, host)
+
+    def _close_if_over(self, rollout: Rollout, host: Host) -> None:
+        change, reported = host.changes.get(rollout.name), host.reported(rollout.name)
+        if change is None or host.cordoned_by(rollout.name) or host.is_off:
+            return
+        if any(run.cr == rollout.name for run in host.running.values()):
+            return
+        has_left = not reported and (not rollout.health or rollout.released(host))
+        if reported == "complete" or has_left or (change.begun_at is None and not change.in_batch):
+            del host.changes[rollout.name]
+
+    def _start(self, rollout: Rollout, host: Host, *, disrupts: bool, served: bool) -> Change:
+        record = self.record
+        change = host.changes.setdefault(rollout.name, Change(record.now, in_batch=False))
+        start = Start(rollout, host, joins=not change.in_batch, disrupts=disrupts and not change.may_disrupt)
+        if start.joins or start.disrupts:
+            change.started_at, change.in_batch, change.back_at = record.now, True, None
+            change.may_disrupt |= disrupts
+            edited_at = max(rollout.edited_at, record.policies_edited_at, record.regrouped_at, host.disturbed_at)
+            if served and record.sees(edited_at):
+                self.call("started", start)
+        return change
+
+
+def _summary(rollout: Rollout) -> str:
+    return " ".join(f"{kind}={rollout.conditions[kind]['reason']}" for kind in _SHOWN if kind in rollout.conditions)

@@ -1,0 +1,75 @@
+"""GUA-7: every wait has a true reason. The simulated user checks that the way out works."""
+
+from tests.simulation.combined.judge.calendar import closed
+from tests.simulation.combined.judge.check import Check, Problems
+from tests.simulation.combined.judge.record import (
+    NEVER,
+    Host,
+    Record,
+    Rollout,
+    Spec,
+)
+
+ASKED_FOR = {"ApprovalRequired", "Paused", "Disabled", "Ignored", "Frozen", "BudgetZero"}
+UP_TO_OTHERS = {"Predecessor", "TaintNotTolerable", "DrainBlocked", "NodesBusy", "NonInterruptPodsRunning"}
+"""These can end without the user, so `Stalled` is optional."""
+PASSING = {"Due", "NoOperator", "Evaluation", "Cordon", "Running", "HookPending", "PullingImages", "JobTerminating"}
+"""These end within minutes, so they cannot explain a long standstill."""
+
+
+def needs_stalled(record: Record, explanation: Spec) -> bool:
+    """Whether the standstill is one that the user did not ask for, and that nothing else can end."""
+    reasons = {row["reason"] for row in explanation["nodes"]}
+    if any(each.paused for each in record.rollouts.values()) or any(each.ignored for each in record.nodes()):
+        return False
+    if any(row["reason"] == "DrainBlocked" and "dns" in row["why"] for row in explanation["nodes"]):
+        return True
+    return not reasons & (ASKED_FOR | UP_TO_OTHERS)
+
+
+class Reasons(Check):
+    def __init__(self, record: Record) -> None:
+        super().__init__(record)
+        self._stalled: dict[Rollout, tuple[float, str]] = {}
+
+    def published(self, rollout: Rollout) -> Problems:
+        if stalled := rollout.conditions.get("Stalled"):
+            self._stalled.setdefault(rollout, (self.record.now, stalled["reason"]))
+        elif rollout in self._stalled:
+            since, reason = self._stalled.pop(rollout)
+            if self.record.acted_at <= since and self.record.known(since, after=5):
+                yield f"GUA-7 false-stall-{reason}: {rollout.name} was Stalled and continued by itself"
+
+    def explained(self, rollout: Rollout, explanation: Spec) -> Problems:
+        reasons = {row["reason"] for row in explanation["nodes"]}
+        for row in explanation["nodes"]:
+            host = self.record.hosts.get(row["node"])
+            if host is not None and not self._is_true(row["reason"], rollout, host):
+                yield f"GUA-7 untrue-{row['reason']}: {rollout.name} on {host.name}: {row['why']}"
+        if "ApprovalRequired" in reasons and "nodewright approve" not in str(rollout.conditions):
+            yield f"GUA-7 unannounced: {rollout.name} needs an approval, and no condition says so"
+        if needs_stalled(self.record, explanation) and "Stalled" not in rollout.conditions:
+            yield f"GUA-7 not-stalled: {rollout.name} waits permanently with {', '.join(sorted(reasons))}"
+
+    def _is_true(self, reason: str, rollout: Rollout, host: Host) -> bool:
+        record = self.record
+        match reason:
+            case "Paused" | "Disabled":
+                return rollout.paused
+            case "Ignored":
+                return host.ignored
+            case "Frozen" | "OutsideWindow":
+                return bool(closed(record.policies_of(host).values(), record.now))
+            case "TaintNotTolerable":
+                return host.tainted or not host.ready
+            case "NodesBusy" | "NonInterruptPodsRunning":
+                return any("busy" in each.obstacles for each in record.nodes())
+            case "HookDenied" | "HookUnavailable":
+                return record.alerts_since is not None or any("hook" in each.obstacles for each in record.nodes())
+            case "HealthCheckFailed" | "StageFailed":
+                return host.disturbed_at > NEVER
+            case "Predecessor":
+                return len(record.rollouts) > 1
+            case "Verifying" | "Soaking":
+                return len(host.changes) > 1
+        return reason not in PASSING

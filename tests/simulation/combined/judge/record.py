@@ -1,0 +1,265 @@
+"""What a user could know about a history: the manifests, what each host ran, which nodes can serve, what people did.
+
+Times are virtual seconds. Of the operator's annotations, only `cordon_<name>` and `status_<name>` are read.
+"""
+
+import math
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from tests.faults.reading import KEY, ignored, is_ready
+
+NEVER = -math.inf
+REACTION = 4.0
+"""An undisturbed operator knows of a change after this long."""
+REMOVAL_TAINTS = ("karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler")
+Spec = dict[str, Any]
+
+
+def seconds(duration: str) -> float:
+    return float(duration[:-1]) * {"s": 1, "m": 60, "h": 3600}[duration[-1]]
+
+
+def matches(selector: Spec, labels: dict[str, str]) -> bool:
+    return selector.get("matchLabels", {}).items() <= labels.items() and all(
+        (labels.get(each["key"]) in each["values"]) == (each["operator"] == "In")
+        for each in selector.get("matchExpressions", ())
+    )
+
+
+def ceiling(budget: Spec, nodes: int) -> int:
+    return budget["count"] if "count" in budget else max(1, nodes * budget["percent"] // 100)
+
+
+class Content(NamedTuple):
+    """What a package puts on a host."""
+
+    version: str
+    config: dict[str, str]
+
+    def __str__(self) -> str:
+        return "/".join([self.version, *self.config.values()])
+
+
+@dataclass
+class Run:
+    """One stage on a host. The operator decided on it at `ordered_at`."""
+
+    cr: str
+    package: str
+    stage: str
+    content: Content
+    ordered_at: float
+
+
+@dataclass
+class Change:
+    """The work of one NodeWright on one host, from its cordon or first stage until the node is reported complete."""
+
+    started_at: float
+    begun_at: float | None = None
+    """When the first stage began. From then on the node is unproven."""
+    in_batch: bool = True
+    may_disrupt: bool = False
+    """Both permissions end when the node is back in service."""
+    ran_at: float = NEVER
+    back_at: float | None = None
+    failed_stage: str = ""
+    accepted: bool = False
+
+
+@dataclass(eq=False)
+class Host:
+    """A machine and its Node. A deleted one keeps its last Node."""
+
+    name: str
+    node: Any
+    joined_at: float
+    is_new: bool = False
+    """It joined with the runtime-required taint and still has it."""
+    gone_at: float | None = None
+    installed: dict[tuple[str, str], Content | None] = field(default_factory=dict)
+    """By NodeWright and package; None while it is half installed."""
+    pending: dict[tuple[str, str], str] = field(default_factory=dict)
+    """The type of interrupt that a package still needs."""
+    unfinished: set[tuple[str, str]] = field(default_factory=set)
+    """The packages whose `post-interrupt` has not succeeded."""
+    running: dict[str, Run] = field(default_factory=dict)
+    changes: dict[str, Change] = field(default_factory=dict)
+    ailments: dict[str, float] = field(default_factory=dict)
+    """What is wrong and since when, by the name of the health check that can detect it."""
+    obstacles: dict[str, float] = field(default_factory=dict)
+    """Since when `busy`, `pdb`, `hook` or `pull` has stood in the way of a change."""
+    lost_labels: dict[str, str] = field(default_factory=dict)
+    is_off: bool = False
+    serving_changed_at: float = NEVER
+    uncordoned_by_operator: bool = True
+    active_at: float = NEVER
+    disturbed_at: float = NEVER
+    """When a person, other software or a bad package last did something to it."""
+    rerun: bool = False
+    was_busy: bool = False
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return self.node.metadata.labels
+
+    @property
+    def cordoned(self) -> bool:
+        return bool(self.node.spec.unschedulable)
+
+    @property
+    def ready(self) -> bool:
+        return is_ready(self.node)
+
+    @property
+    def ignored(self) -> bool:
+        return ignored(self.node)
+
+    @property
+    def tainted(self) -> bool:
+        return any(not each.key.startswith(("node.kubernetes.io/", KEY)) for each in self.node.spec.taints)
+
+    @property
+    def being_removed(self) -> bool:
+        return any(each.key in REMOVAL_TAINTS for each in self.node.spec.taints)
+
+    @property
+    def serves(self) -> bool:
+        return self.ready and not (self.cordoned or self.tainted or self.is_new)
+
+    @property
+    def workable(self) -> bool:
+        """Whether nothing about the node itself keeps the operator from working on it."""
+        return self.ready and not (self.is_off or self.tainted or self.ignored or self.lost_labels or self.obstacles)
+
+    def cordoned_by(self, cr: str) -> bool:
+        return self.cordoned and f"{KEY}/cordon_{cr}" in self.node.metadata.annotations
+
+    def reported(self, cr: str) -> str:
+        return self.node.metadata.annotations.get(f"{KEY}/status_{cr}", "")
+
+
+@dataclass(eq=False)
+class Rollout:
+    """A NodeWright."""
+
+    name: str
+    spec: Spec
+    paused: bool = False
+    deleting: bool = False
+    conditions: dict[str, Spec] = field(default_factory=dict)
+    """The conditions that are true, by type."""
+    edited_at: float = NEVER
+    revised_at: float = NEVER
+    """When `wanted` last changed."""
+    repackaged_at: float = NEVER
+    """When anything under `packages` last changed."""
+    health_edited_at: float = NEVER
+    approved_at: float = NEVER
+    failed: dict[Host, float] = field(default_factory=dict)
+    """The hosts that count against `maxFailed`, and since when the operator must know."""
+
+    @property
+    def health(self) -> Spec | None:
+        return None if self.deleting else self.spec.get("health")
+
+    @property
+    def wanted(self) -> dict[str, Content | None]:
+        """What each package should leave on a host; None if it should be uninstalled."""
+        return {
+            name: None
+            if each.get("uninstall", {}).get("enabled" if self.deleting else "apply")
+            else Content(each["version"], each.get("configMap", {}))
+            for name, each in self.spec["packages"].items()
+        }
+
+    def selects(self, host: Host) -> bool:
+        return matches(self.spec["nodeSelectors"], host.labels)
+
+    def released(self, host: Host) -> bool:
+        """Whether a person has taken the node out of the rollout. Losing a label is not that."""
+        return host.ignored or not matches(self.spec["nodeSelectors"], host.labels | host.lost_labels)
+
+    def missing(self, host: Host) -> list[str]:
+        """The packages that are not on the host as the manifest has them."""
+        return [
+            name
+            for name, content in self.wanted.items()
+            if host.installed.get((self.name, name), "absent") != (content or "absent")
+            or (self.name, name) in host.pending.keys() | host.unfinished
+        ]
+
+    def ailments(self, host: Host) -> dict[str, float]:
+        """The host's ailments that this NodeWright's health checks can detect."""
+        checks = ["ready", "reboot", *(each["name"] for each in self.health["checks"])] if self.health else []
+        return {name: since for name, since in host.ailments.items() if name in checks}
+
+
+@dataclass
+class Record:
+    """Everything that the checks may read."""
+
+    clock: Callable[[], float]
+    config_of: Callable[[str, str, str], dict[str, str]]
+    """The files that a pod would mount now, by NodeWright, package and version."""
+    hosts: dict[str, Host] = field(default_factory=dict)
+    rollouts: dict[str, Rollout] = field(default_factory=dict)
+    policies: dict[str, Spec] = field(default_factory=dict)
+    deployment_policy: Spec | None = None
+    policies_edited_at: float = NEVER
+    regrouped_at: float = NEVER
+    """When the DeploymentPolicy or a node's compartment last changed."""
+    alerts_since: float | None = None
+    """Since when Prometheus has given no clean, complete result."""
+    acted_at: float = NEVER
+    """When anything but the operator and its Jobs last changed the cluster."""
+    outages: list[tuple[float, float]] = field(default_factory=list)
+    """When the operator was down, or its requests or watches failed."""
+
+    @property
+    def now(self) -> float:
+        return self.clock()
+
+    def known(self, since: float | None, *, after: float = 0.0, at: float | None = None) -> bool:
+        """Whether the operator has had `after` seconds to act on what happened at `since`, by now or by `at`."""
+        return since is not None and since < self.horizon(after=after, at=at)
+
+    def sees(self, edited_at: float) -> bool:
+        """Whether a write at this moment was planned with that edit. Outside an outage, requests take no time."""
+        return self.known(edited_at) or not any(end > self.now for _, end in self.outages)
+
+    def horizon(self, *, after: float = 0.0, at: float | None = None) -> float:
+        """The time before which everything is `known`."""
+        horizon = (self.now if at is None else at) - REACTION - after
+        for start, end in reversed(self.outages):
+            if end > horizon:
+                horizon = min(horizon, start - REACTION - after)
+        return horizon
+
+    def nodes(self) -> list[Host]:
+        return [host for host in self.hosts.values() if host.gone_at is None]
+
+    def changes(self) -> Iterator[tuple[Rollout, Host, Change]]:
+        for host in self.nodes():
+            for name, change in list(host.changes.items()):
+                yield self.rollouts[name], host, change
+
+    def compartment(self, rollout: Rollout, host: Host) -> Spec:
+        """The host's compartment, which may have a `name`, a `budget` and a `strategy`."""
+        if "deploymentPolicy" not in rollout.spec:
+            return {"budget": rollout.spec["interruptionBudget"]} if "interruptionBudget" in rollout.spec else {}
+        policy = self.deployment_policy or {"compartments": [], "default": {}}
+        found = (each for each in policy["compartments"] if matches(each["selector"], host.labels))
+        return next(found, policy["default"])
+
+    def peers(self, rollout: Rollout, host: Host) -> list[Host]:
+        """The other nodes of the host's compartment."""
+        own = self.compartment(rollout, host)
+        return [each for each in self.nodes() if each is not host and self.compartment(rollout, each) == own]
+
+    def policies_of(self, host: Host) -> dict[str, Spec]:
+        return {
+            name: each for name, each in self.policies.items() if matches(each.get("nodeSelector", {}), host.labels)
+        }

@@ -1,0 +1,71 @@
+"""Compares the plans of the operator's engine with those of an engine that has no cache (LIF-1)."""
+
+import dataclasses
+import itertools
+import random
+import traceback
+from collections.abc import Callable, Iterator, Mapping, Set
+from typing import Any
+
+import msgspec
+
+from nodewright.engine.plan import Engine
+from nodewright.model.plan import Plan, StatusDraft
+from nodewright.model.snapshot import PlanSettings, Snapshot
+
+EVERY = 7
+"""One plan in so many is compared. Comparing all would make a history half again as expensive."""
+
+
+class ComparedEngine(Engine):
+    """Compares every field of `Plan`, including those that are added later."""
+
+    def __init__(self, settings: PlanSettings, *, complain: Callable[[str], None]) -> None:
+        super().__init__(settings)
+        self._fresh, self._complain = lambda: Engine(settings), complain
+        self._count = itertools.count(random.randrange(EVERY))
+
+    def plan(self, snapshot: Snapshot, now: float) -> Plan:
+        try:
+            cached = super().plan(snapshot, now)
+            if next(self._count) % EVERY == 0:
+                self._compare(cached, self._fresh().plan(snapshot, now))
+        except Exception as error:
+            self._complain(f"engine {type(error).__name__}: {traceback.format_exc(-2)}")
+            raise
+        return cached
+
+    def _compare(self, cached: Plan, fresh: Plan) -> None:
+        # An event is announced once, so the cached engine has only those that are new.
+        reasons = {each.reason for each in fresh.events}
+        fresh = dataclasses.replace(fresh, events=tuple(each for each in cached.events if each.reason in reasons))
+        for path, one, other in _differences(cached, fresh, ()):
+            self._complain(f"cache {path[0]}: {'.'.join(path)} is {one!r:.300} cached, and {other!r:.300} fresh")
+
+
+def _differences(cached: Any, fresh: Any, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
+    if cached is fresh or cached == fresh:
+        return
+    if path[-1:] == ("wake_at",) and cached is not None and fresh is not None and cached < fresh:
+        return  # a periodic look keeps its first deadline
+    one, other = _parts(cached), _parts(fresh)
+    if one is None or other is None or one.keys() != other.keys():
+        yield path, cached, fresh
+        return
+    for key in one:
+        yield from _differences(one[key], other[key], (*path, str(key)))
+
+
+def _parts(value: Any) -> Mapping[Any, Any] | None:
+    if dataclasses.is_dataclass(value):
+        parts = {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
+        if isinstance(value, StatusDraft):
+            return {name: each() if callable(each) else each for name, each in parts.items()}
+        return parts
+    if isinstance(value, msgspec.Struct):
+        return msgspec.structs.asdict(value)
+    if isinstance(value, tuple | list):
+        return dict(enumerate(value))
+    if isinstance(value, Set):
+        return dict.fromkeys(value)
+    return value if isinstance(value, Mapping) else None

@@ -1,0 +1,97 @@
+"""A combined scenario as plain JSON, and the parts of manifests from which the generator and the table build it."""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from controller_runtime.testing.virtual_time import EPOCH
+from nodewright.model.times import rfc3339
+from tests.simulation.scenario import Scenario
+
+Spec = dict[str, Any]
+MAIN = "gpu"
+"""The NodeWright that events edit. Its package `driver` is the one that can be harmful."""
+GPU = "nvidia.com/gpu"
+POOL = {"pool": "a"}
+BEGIN = 180
+"""When the manifests are applied, in seconds after 08:00 UTC. What is `installed` is rolled out before that."""
+CHECKS = {
+    "gpus": {"allocatable": GPU},
+    "agent": {"condition": {"type": "GpuHealthy", "status": "True"}},
+    "plugin": {"pod": {"namespace": "kube-system", "selector": {"matchLabels": {"app": "plugin"}}}},
+    "probe": {"hook": "probe"},
+}
+HOOKS = {
+    "ticket": {"when": "BeforeNode", "endpoint": "desk"},
+    "alerts": {"when": "BeforeBatch", "endpoint": "prometheus", "query": "ALERTS"},
+    "probe": {"when": "Health", "endpoint": "desk"},
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Combined(Scenario):
+    """`happenings` run in order. Each waits for its `moment`, if it has one, and then for `at` seconds."""
+
+    installed: Spec = field(default_factory=dict)
+    """The packages of MAIN that the fleet has at the beginning."""
+    traits: dict[str, list[str]] = field(default_factory=dict)
+    """What is unusual about a node: see `machines.TRAITS`."""
+    policies: dict[str, Spec] = field(default_factory=dict)
+    deployment_policy: Spec = field(default_factory=dict)
+    harm: Spec = field(default_factory=dict)
+    """The `effect` (see `machines.HARMS`) of the driver's `version` or `config`, on all nodes or on `nodes`."""
+    remedy: str = "repair"
+    """Which of the offered ways out of a failure the user prefers: see `user.REMEDIES`."""
+    unattended: bool = False
+    """Nothing is wrong, so the rollout must complete with no help but approvals."""
+    needs_moments: bool = False
+    """Whether it is an error if a happening's moment never comes."""
+
+
+def package(name: str, version: str = "1.0.0", **fields: Any) -> Spec:
+    return {"version": version, "image": f"registry.example/{name}", **fields}
+
+
+def driver(version: str, config: str = "a", *, interrupt: str = "reboot", uninstall: bool = False) -> Spec:
+    return package(
+        "driver",
+        version,
+        interrupt={"type": interrupt},
+        configMap={"driver.conf": config},
+        configInterrupts={"driver.conf": {"type": interrupt}},
+        uninstall={"enabled": uninstall},
+    )
+
+
+def nodewright(packages: Spec, **fields: Any) -> Spec:
+    selectors = {"nodeSelectors": {"matchLabels": POOL}, "podNonInterruptLabels": {"matchLabels": {"app": "training"}}}
+    return {**selectors, "priority": 100, "packages": packages, **fields}
+
+
+def kernel(**fields: Any) -> Spec:
+    """A NodeWright that precedes MAIN."""
+    return nodewright({"kernel": package("kernel", interrupt={"type": "reboot"})}, **{"priority": 50, **fields})
+
+
+def health(*checks: str, **fields: Any) -> Spec:
+    return {
+        "checks": [{"name": each, **CHECKS[each]} for each in checks],
+        "timeout": "3m",
+        "stableFor": "20s",
+        **fields,
+    }
+
+
+def hooks(*names: str) -> list[Spec]:
+    return [{"name": each, **HOOKS[each]} for each in names]
+
+
+def windows(closes: int, reopens: int) -> list[Spec]:
+    """Daily windows with a gap between these two minutes after 08:00."""
+    return [
+        {"start": "08:00", "duration": f"{closes}m"},
+        {"start": rfc3339(EPOCH + reopens * 60)[11:16], "duration": "20h"},
+    ]
+
+
+def freeze(start: float, end: float) -> Spec:
+    return {"name": "audit", "from": rfc3339(EPOCH + int(start)), "until": rfc3339(EPOCH + int(end))}

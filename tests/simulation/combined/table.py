@@ -1,0 +1,69 @@
+"""Every moment of a node's change against every event, with a plain manifest and with all guards.
+
+A cell is named `<manifest>/<moment>/<event>`. Two more rows have no event: in `<manifest>/harm/<effect>` the driver
+is bad, and in `<manifest>/fleet/<trait>` it is good and the first two nodes are unusual.
+"""
+
+from dataclasses import replace
+
+from tests.simulation.combined.events import EVENTS
+from tests.simulation.combined.machines import HARMS, TRAITS
+from tests.simulation.combined.scenario import CHECKS, HOOKS, MAIN, Combined, driver, health, hooks, nodewright, windows
+
+MOMENTS = (
+    "waiting", "pulling", "draining", "apply", "upgrade", "config", "interrupt", "rebooting", "post-interrupt",
+    "verifying", "soaking", "failed", "approval", "uninstall", "uninstall-interrupt",
+)  # fmt: skip
+_NEED_GUARDS = {"pulling", "verifying", "soaking", "approval", "hook-denies", "partial-metrics", "regroup"}
+_GUARDS = {
+    "deploymentPolicy": "policy",
+    "health": health(*CHECKS, soak="2m", approveAfter=[1]),
+    "hooks": hooks(*HOOKS),
+    "prePullImages": True,
+    "runtimeRequired": True,
+    "drainConfig": {"timeout": "5m"},
+    "workloads": {"honorPodAnnotation": True, "busyNodes": "Defer", "protectFromAutoscalers": True},
+}
+_POLICIES = {
+    "fleet": {"maxUnavailable": {"count": 2}, "windows": windows(40, 50), "minRemaining": "2m"},
+    "racks": {"topology": {"key": "rack", "maxDomains": 1}},
+}
+CELLS = [
+    f"{manifest}/{moment}/{event}"
+    for manifest in ("plain", "guarded")
+    for moment in MOMENTS
+    for event in EVENTS
+    if manifest == "guarded" or _NEED_GUARDS.isdisjoint((moment, event))
+]
+CELLS += [
+    f"{manifest}/{row}/{each}"
+    for manifest in ("plain", "guarded")
+    for row, columns in (("harm", HARMS), ("fleet", TRAITS))
+    for each in columns
+]
+
+
+def cell(name: str) -> Combined:
+    """Three nodes get a new driver one at a time, and the event happens two seconds into the first one's moment."""
+    manifest, moment, event = name.split("/")
+    is_guarded, wanted = manifest == "guarded", driver("2.0.0")
+    if moment.startswith("uninstall"):
+        wanted = driver("1.0.0") | {"uninstall": {"enabled": True, "apply": True}}
+    harm = {"effect": "gpus" if is_guarded else "fails-config", "version": "2.0.0"}
+    scenario = Combined(
+        seed=0,
+        nodes=["n0", "n1", "n2"],
+        installed={} if moment == "apply" else {"driver": driver("1.0.0")},
+        crs={MAIN: nodewright({"driver": wanted}, **(_GUARDS if is_guarded else {"interruptionBudget": {"count": 1}}))},
+        policies=_POLICIES if is_guarded else {},
+        deployment_policy={"default": {"budget": {"count": 1}}, "compartments": []} if is_guarded else {},
+        harm=harm if moment == "failed" else {},
+        happenings=[{"moment": moment, "at": 22.3 if moment == "failed" else 2.3, "do": event}],
+        needs_moments=True,
+    )
+    if moment == "harm":
+        deletion = [{"moment": "complete", "at": 400, "do": "delete-and-uninstall"}] * (event == "fails-uninstall")
+        return replace(scenario, harm=harm | {"effect": event}, happenings=deletion)
+    if moment == "fleet":
+        return replace(scenario, traits={"n0": [event], "n1": [event]}, happenings=[], unattended=True)
+    return scenario

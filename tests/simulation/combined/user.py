@@ -1,0 +1,143 @@
+"""A user who approves when asked, and otherwise acts only on what `explain` prints about a standstill (GUA-7)."""
+
+import asyncio
+import json
+import re
+from typing import TYPE_CHECKING
+
+from nodewright.cli.failure import CommandFailed
+from tests.simulation.combined import events
+from tests.simulation.combined.judge.reasons import needs_stalled
+from tests.simulation.combined.judge.record import Rollout
+from tests.simulation.combined.kubectl import parse
+from tests.simulation.combined.scenario import MAIN, Spec
+
+if TYPE_CHECKING:
+    from tests.simulation.combined.world import CombinedWorld
+
+REMEDIES = ("repair", "fix", "back", "accept")
+APPROVES_AFTER = 60.0
+_LOOKS = re.compile(r"kubectl (-n \S+ )?(get|describe|edit|nodewright (watch|explain|\w+ (logs|status|list)))\b")
+
+
+class User:
+    def __init__(self, world: "CombinedWorld") -> None:
+        self._world, self._record = world, world.record
+        self._remedy = world.scenario.remedy
+        self._asked_at: dict[str, float] = {}
+        self._seen: list[object] = []
+
+    async def approve(self) -> None:
+        """Run the command that a condition has been asking for."""
+        for name, rollout in list(self._record.rollouts.items()):
+            command = f"kubectl nodewright approve {name}"
+            if command not in str(rollout.conditions) or not self._record.known(self._record.acted_at):
+                self._asked_at.pop(name, None)
+            elif name not in self._asked_at:
+                self._asked_at[name] = self._record.now
+                self._world.reach("approval", self._record.nodes()[0])
+            elif self._record.known(self._asked_at[name], after=APPROVES_AFTER):
+                del self._asked_at[name]
+                await self._paste(rollout, command)
+
+    async def help(self, waiting: list[Rollout]) -> bool:
+        """Follow `explain` for each NodeWright. Return False if that has stopped leading anywhere."""
+        world, explained = self._world, {each: await self._explain(each) for each in waiting}
+        if any(needs_stalled(self._record, it) and "Stalled" not in each.conditions for each, it in explained.items()):
+            active_at = world.active_at
+            await asyncio.sleep(3600)  # BUD-12 and HOK-7 allow an hour
+            if world.active_at > active_at:
+                return True
+        reasons = "+".join(sorted({row["reason"] for each in explained.values() for row in each["nodes"]}))
+        for rollout, explanation in explained.items():
+            for row in explanation["nodes"]:
+                world.note(
+                    f"explain {rollout.name} {row['node']}: {row['reason']}: {row['why']} | {row['releasedBy']} | {row['command']}"
+                )
+            world.observer.call("explained", rollout, explanation)
+        if world.scenario.unattended:
+            world.complain(f"GUA-7 needs-a-person: nothing is wrong, and the rollout stands still with {reasons}")
+        self._seen.append([(row["node"], row["reason"]) for each in explained.values() for row in each["nodes"]])
+        if self._seen.count(self._seen[-1]) > 2:
+            world.complain(f"GUA-7 no-way-out-{reasons}: following explain twice has changed nothing")
+            return False
+        for rollout, explanation in explained.items():
+            if not await self._edit(rollout, explanation):
+                await self._follow(rollout, explanation)
+        self._record.acted_at = self._record.now
+        return True
+
+    async def _explain(self, rollout: Rollout) -> Spec:
+        return json.loads(await self._world.kubectl.run(f"kubectl nodewright explain {rollout.name} -o json"))
+
+    async def _edit(self, rollout: Rollout, explanation: Spec) -> bool:
+        """Apply another manifest, if `explain` offers that and this user prefers it. The user tries it once."""
+        world, text = self._world, json.dumps(explanation)
+        if rollout.name != MAIN or rollout.deleting or not rollout.wanted.get("driver"):
+            return False
+        if self._remedy == "fix" and "fixed version" in text:
+            spec = events.merged(rollout.spec, events.next_version(rollout.spec))
+        elif self._remedy == "back" and "apply the earlier manifest" in text and world.scenario.installed:
+            spec = events.merged(rollout.spec, {"packages": world.scenario.installed})
+        else:
+            return False
+        world.act(f"the user applies driver {spec['packages']['driver']['version']}")
+        self._remedy = "repair"
+        self._seen.clear()
+        if rejection := await world.kubectl.apply(MAIN, spec):
+            world.complain(f"GUA-7 advice-rejected: {rejection}")
+        return True
+
+    async def _follow(self, rollout: Rollout, explanation: Spec) -> None:
+        text = json.dumps(explanation)
+        commands = re.findall(rf"kubectl nodewright resume {rollout.name}", text)
+        for row in explanation["nodes"]:
+            accept = re.search(rf"kubectl nodewright health accept \S+ {row['node']}", row["releasedBy"])
+            if accept and self._remedy == "accept":
+                commands.append(accept[0])
+            else:
+                commands += [row["command"], row["then"]]
+        self._fix_causes(text)
+        for command in dict.fromkeys(filter(None, commands)):
+            if "node ignore" not in command:  # that is for a node that cannot be repaired
+                await self._paste(rollout, command)
+
+    def _fix_causes(self, text: str) -> None:
+        """Do what no command can do, but only to the objects that `explain` has named."""
+        world = self._world
+        for host in self._record.hosts.values():
+            has_failed = any(each.failed_stage for each in host.changes.values())
+            if (has_failed or host.ailments or host.lost_labels) and re.search(rf"\b{host.name}\b", text):
+                world.act(f"the user repairs {host.name}")
+                world.machines.repair(host)
+        if "PodDisruptionBudget" in text or "disruption budget" in text:
+            world.act("the user deletes the PodDisruptionBudgets")
+            events.remove_pdbs(world)
+        if "DomainTooLarge" in text:
+            world.act("the user turns `together` off")
+            world.set_policy("racks", events.merged(self._record.policies["racks"], {"topology": {"together": False}}))
+
+    async def _paste(self, rollout: Rollout, command: str) -> None:
+        try:
+            if not _LOOKS.match(command):
+                self._world.act(f"$ {command}")
+                self._remember(rollout, command.split())
+                await self._world.kubectl.run(command)
+            elif command.startswith("kubectl nodewright"):
+                parse(command.split()[2:])
+        except CommandFailed as error:
+            self._world.complain(f"GUA-7 command-fails: {command}: {error}")
+
+    def _remember(self, rollout: Rollout, words: list[str]) -> None:
+        """Record what the user means by the command."""
+        if "approve" in words:
+            rollout.approved_at = self._record.now
+        if "resume" in words:
+            rollout.failed = {h: at for h, at in rollout.failed.items() if h.gone_at is None and rollout.selects(h)}
+        for host in self._record.nodes():
+            if host.name in words:
+                self._world.disturb(host)
+                host.rerun |= "rerun" in words or "reset" in words
+                if "accept" in words and rollout.name in host.changes:
+                    host.changes[rollout.name].accepted = True
+                    rollout.failed.pop(host, None)
