@@ -22,6 +22,7 @@ from multiprocessing import get_context
 from pathlib import Path
 
 from controller_runtime.memory import THRESHOLDS
+from tests.simulation.combined.cases import CASES
 from tests.simulation.combined.generator import draw
 from tests.simulation.combined.scenario import Combined
 from tests.simulation.combined.table import CELLS, cell
@@ -31,7 +32,9 @@ from tests.simulation.world import Report, play
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("histories", nargs="+", help="a seed, a range of seeds, a pattern of cells, or a JSON file")
+    parser.add_argument(
+        "histories", nargs="+", help="a seed, a range of seeds, a pattern of cells or cases, or a JSON file"
+    )
     parser.add_argument("--every", type=int, default=1, metavar="N", help="play only every Nth history")
     parser.add_argument("--processes", type=int, default=1)
     parser.add_argument("--tell", action="store_true", help="print the timeline of each history that fails")
@@ -61,13 +64,19 @@ def main() -> int:
 def scenario_of(name: str) -> Combined:
     if name.endswith(".json"):
         return Combined.load(Path(name))
+    if name.startswith("case/"):
+        return CASES[name.removeprefix("case/")]
     return draw(int(name)) if name.isdigit() else cell(name)
 
 
 def _expand(pattern: str) -> list[str]:
     if seeds := re.fullmatch(r"(\d+)(?:-(\d+))?", pattern):
         return [str(seed) for seed in range(int(seeds[1]), int(seeds[2] or seeds[1]) + 1)]
-    return [pattern] if pattern.endswith(".json") else fnmatch.filter(CELLS, pattern)
+    return (
+        [pattern]
+        if pattern.endswith(".json")
+        else fnmatch.filter([*CELLS, *(f"case/{name}" for name in CASES)], pattern)
+    )
 
 
 def _play(name: str) -> tuple[Report, float]:

@@ -111,6 +111,13 @@ async def predecessor(world: "World", host: Host, seconds: float) -> None:
 
 
 @event
+async def barrier(world: "World", host: Host, seconds: float) -> None:
+    """A predecessor that must complete on all nodes first."""
+    if "kernel" not in world.record.rollouts:
+        world.hand.create_cr("kernel", kernel(sequencing="all"))
+
+
+@event
 async def predecessor_in_freeze(world: "World", host: Host, seconds: float) -> None:
     await asyncio.gather(freeze_begins(world, host, seconds), predecessor(world, host, seconds))
 

@@ -43,6 +43,8 @@ class Combined(Scenario):
     """Which of the offered ways out of a failure the user prefers: see `user.REMEDIES`."""
     unattended: bool = False
     """Nothing is wrong, so the rollout must complete with no help but approvals."""
+    self_healing: bool = False
+    """The happenings contain the fix, so the user must not be needed."""
     needs_moments: bool = False
     """Whether it is an error if a happening's moment never comes."""
 

@@ -51,11 +51,9 @@ class User:
         reasons = "+".join(sorted({row["reason"] for each in explained.values() for row in each["nodes"]}))
         for rollout, explanation in explained.items():
             for row in explanation["nodes"]:
-                world.note(
-                    f"explain {rollout.name} {row['node']}: {row['reason']}: {row['why']} | {row['releasedBy']} | {row['command']}"
-                )
+                world.note("explain {} {node}: {reason}: {why} | {releasedBy} | {command}".format(rollout.name, **row))
             world.observer.call("explained", rollout, explanation)
-        if world.scenario.unattended:
+        if world.scenario.unattended or world.scenario.self_healing:
             world.complain(f"GUA-7 needs-a-person: nothing is wrong, and the rollout stands still with {reasons}")
         self._seen.append([(row["node"], row["reason"]) for each in explained.values() for row in each["nodes"]])
         if self._seen.count(self._seen[-1]) > 2:

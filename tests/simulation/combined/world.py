@@ -109,6 +109,7 @@ class CombinedWorld(World):
     async def _play(self) -> None:
         await self._install()
         self.meanwhile(self._happen())
+        await asyncio.sleep(0.01)  # what happens at 0 precedes the manifests
         await self._apply_manifests()
         self.start(self._tick(), "tick")
         if await self._attend():

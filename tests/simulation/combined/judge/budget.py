@@ -27,7 +27,7 @@ class Budget(Check):
         change = host.changes.get(rollout.name)
         if change is None or rollout.released(host) or host.is_new or change.accepted:
             return ""
-        if change.started_at < self.record.regrouped_at or not self.record.known(host.disturbed_at):
+        if change.started_at < self.record.regrouped_at or not self.record.sees(host.disturbed_at):
             return ""
         if change.begun_at is None:
             is_draining = host.cordoned_by(rollout.name) and host.ready and not (host.tainted or host.lost_labels)
@@ -42,7 +42,7 @@ class Budget(Check):
             return "soaking" if soaks and host.reported(rollout.name) == "in_progress" else ""
         if not host.cordoned_by(rollout.name) and not self.record.known(host.serving_changed_at):
             return ""
-        if host.reported(rollout.name) == "erroring" and self.record.known(max(host.active_at, rollout.revised_at)):
+        if host.reported(rollout.name) == "erroring" and self.record.known(rollout.revised_at):
             return "failed"
         return "tainted" if host.tainted else "unproven"
 

@@ -1,0 +1,92 @@
+"""Histories that need a particular combination, which few seeds draw. Each is named `case/<name>`."""
+
+from typing import Any
+
+from tests.simulation.combined.scenario import MAIN, Combined, Spec, driver, health, kernel, nodewright, windows
+
+_TOGETHER = {"racks": {"topology": {"key": "rack", "maxDomains": 1, "together": True}}}
+_ONE_AT_A_TIME = {"fleet": {"maxUnavailable": {"count": 1}}}
+_LOSES_GPUS = {"effect": "gpus", "version": "2.0.0"}
+
+
+def _gpu(budget: int = 0, wanted: Spec | None = None, **fields: Any) -> dict[str, Spec]:
+    limit = {"interruptionBudget": {"count": budget}} if budget else {}
+    return {MAIN: nodewright({"driver": wanted or driver("2.0.0")}, **limit, **fields)}
+
+
+def _case(crs: dict[str, Spec], *happenings: Spec, **fields: Any) -> Combined:
+    return Combined(
+        seed=0, nodes=["n0", "n1", "n2", "n3"], crs=crs, happenings=list(happenings), needs_moments=True, **fields
+    )
+
+
+def _at(moment: str, event: str, at: float = 2.3, **fields: Any) -> Spec:
+    return {**({"moment": moment} if moment else {}), "at": at, "do": event, **fields}
+
+
+def _policy(*, tiers: bool = False, strategy: str = "") -> Spec:
+    limits = {"budget": {"count": 1}, **({"strategy": {strategy: {"initialBatch": 1}}} if strategy else {})}
+    return {
+        "default": limits,
+        "compartments": [{"name": "odd", "selector": {"matchLabels": {"tier": "t1"}}, **limits}] * tiers,
+    }
+
+
+CASES = {
+    "new-version-while-all-soak": _case(
+        _gpu(4, pacing="Rolling", health=health("gpus", soak="6m")),
+        _at("soaking", "edit-version", 300),
+        policies=_ONE_AT_A_TIME,
+    ),
+    "racks-behind-a-predecessor": _case(
+        _gpu(4) | {"kernel": kernel()}, policies=_TOGETHER, traits={"n0": ["slow-shutdown"]}
+    ),
+    "racks-one-at-a-time": _case(_gpu(), policies={"racks": {"topology": {"key": "rack", "maxDomains": 1}}}),
+    "barrier-arrives": _case(_gpu(), _at("apply", "barrier"), policies=_ONE_AT_A_TIME),
+    "configuration-withdrawn": _case(
+        _gpu(1, driver("1.0.0", "b"), health=health("gpus")),
+        _at("complete", "roll-back", 30),
+        installed={"driver": driver("1.0.0")},
+    ),
+    "configuration-fixed": _case(
+        _gpu(1, health=health("gpus")),
+        _at("failed", "edit-config", 30),
+        harm={"effect": "gpus", "config": "a"},
+        self_healing=True,
+    ),
+    "busy-node-in-a-halted-batch": _case(
+        _gpu(2, health=health("gpus")), _at("", "busy", 0, node="n1"), harm=_LOSES_GPUS
+    ),
+    "annotated-pod": _case(_gpu(4, workloads={"honorPodAnnotation": True}), _at("", "busy", 0, node="n1", seconds=100)),
+    "old-heartbeat-from-a-fast-clock": _case(
+        _gpu(1, health=health("agent")), traits={"n0": ["clock-ahead"]}, harm={"effect": "agent", "version": "2.0.0"}
+    ),
+    "baseline-without-device-plugin": _case(
+        _gpu(1, health=health("gpus")), traits={"n0": ["plugin-down"]}, harm=_LOSES_GPUS
+    ),
+    "approval-before-the-other-canary": _case(
+        _gpu(deploymentPolicy="policy", health=health("gpus", approveAfter=[1]), workloads={"busyNodes": "Defer"}),
+        _at("", "busy", 0, node="n1", seconds=400),
+        _at("", "busy", 0, node="n3", seconds=400),
+        deployment_policy=_policy(tiers=True),
+    ),
+    "compartments-renamed": _case(
+        _gpu(deploymentPolicy="policy"), _at("config", "regroup"), deployment_policy=_policy(tiers=True)
+    ),
+    "failures-under-a-strategy": _case(
+        _gpu(deploymentPolicy="policy"),
+        deployment_policy=_policy(strategy="fixed"),
+        harm={"effect": "fails-config", "version": "2.0.0"},
+    ),
+    "rolling": _case(_gpu(2, pacing="Rolling", prePullImages=True), traits={"n0": ["slow-shutdown"]}),
+    "superseded-between-windows": _case(
+        _gpu(1), _at("complete", "edit-version", 60), policies={"nights": {"windows": windows(4, 10)}}
+    ),
+    "way-back-of-an-uninstallable-package": _case(
+        _gpu(1, driver("2.0.0", uninstall=True), health=health("gpus")),
+        installed={"driver": driver("1.0.0", uninstall=True)},
+        harm=_LOSES_GPUS,
+        remedy="back",
+    ),
+    "drain-times-out": _case(_gpu(1, drainConfig={"timeout": "10s"}), _at("config", "pdb")),
+}
