@@ -88,5 +88,8 @@ CASES = {
         harm=_LOSES_GPUS,
         remedy="back",
     ),
+    "package-replaced-during-a-shutdown": _case(
+        _gpu(1), _at("interrupt", "edit-replace-package", 15), traits={"n0": ["delayed-shutdown"]}
+    ),
     "drain-times-out": _case(_gpu(1, drainConfig={"timeout": "10s"}), _at("config", "pdb")),
 }

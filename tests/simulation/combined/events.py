@@ -104,17 +104,22 @@ async def pause(world: "World", host: Host, seconds: float) -> None:
         world.hand.order(MAIN, pause=None)
 
 
+def _workloads(world: "World") -> Spec:
+    """All NodeWrights of a history protect the same pods."""
+    return world.scenario.crs[MAIN].get("workloads", {})
+
+
 @event
 async def predecessor(world: "World", host: Host, seconds: float) -> None:
     if "kernel" not in world.record.rollouts:
-        world.hand.create_cr("kernel", kernel(interruptionBudget={"count": 1}))
+        world.hand.create_cr("kernel", kernel(interruptionBudget={"count": 1}, workloads=_workloads(world)))
 
 
 @event
 async def barrier(world: "World", host: Host, seconds: float) -> None:
     """A predecessor that must complete on all nodes first."""
     if "kernel" not in world.record.rollouts:
-        world.hand.create_cr("kernel", kernel(sequencing="all"))
+        world.hand.create_cr("kernel", kernel(sequencing="all", workloads=_workloads(world)))
 
 
 @event
@@ -245,8 +250,7 @@ async def busy(world: "World", host: Host, seconds: float) -> None:
     if not (free := [each for each in [*world.record.nodes(), host] if each.serves]):
         return
     host, host.was_busy = free[-1], True
-    specs = [each.spec for each in world.record.rollouts.values()]
-    by_annotation = all(each.get("workloads", {}).get("honorPodAnnotation") for each in specs)
+    by_annotation = _workloads(world).get("honorPodAnnotation")
     metadata = {"labels": {}, "annotations": {f"{KEY}/non-interruptible": "true"}} if by_annotation else {}
     with _obstacle(world, host, "busy"):
         world.note(f"{host.name} is busy")

@@ -26,6 +26,8 @@ TRAITS = {
     "full": "stage=pull:refuse_admission",
     "slow-registry": "stage=pull:pull_failure=25,times=1",
     "slow-shutdown": "stage=interrupt:slow_shutdown=40",
+    "delayed-shutdown": "stage=~.*interrupt:delayed_shutdown=45",
+    "graceful-shutdown": "stage=~.*interrupt:graceful_shutdown=12",
 }
 """What can be unusual about a good node, with the kubelet rule that simulates it."""
 HARMS = {

@@ -47,10 +47,16 @@ SETTINGS = {
     "job_backoff_limit": 0,
     "job_stage_timeout": 300.0,
     "job_ttl_succeeded": 86_400.0,
+    "reboot_confirm_timeout": 120.0,
     "plan_interval": 1.0,
     "hook_endpoints_file": str(Path(__file__).with_name("endpoints.yaml")),
 }
-_ENVIRONMENT = {"AGENT_IMAGE": AGENT_IMAGE, "JOB_BACKOFF_LIMIT": "0", "JOB_STAGE_TIMEOUT": "5m"}
+_ENVIRONMENT = {
+    "AGENT_IMAGE": AGENT_IMAGE,
+    "JOB_BACKOFF_LIMIT": "0",
+    "JOB_STAGE_TIMEOUT": "5m",
+    "REBOOT_CONFIRM_TIMEOUT": "2m",
+}
 """The settings that `explain` reads from the operator's Deployment."""
 _TIMING = Timing(step_of=step_seconds, look_seconds=0.0, terminate_seconds=5.0, boot_seconds=BOOT_SECONDS)
 _crds = functools.cache(all_crds)
