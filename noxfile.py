@@ -199,6 +199,7 @@ def cluster_oldest(session: nox.Session) -> None:
     _build_control_plane(session)  # for etcd
     # These two are about the built programs and the current kubectl, not about the server's version.
     others = [f"--ignore=tests/cluster/test_{name}.py" for name in ("control_plane", "same_as_kubectl")]
+    others.append("--ignore=tests/cluster/test_devices.py")  # ResourceSlices are newer
     _cluster(session, "control-plane", *others, NODEWRIGHT_TEST_KUBERNETES=str(programs))
 
 

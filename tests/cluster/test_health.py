@@ -5,11 +5,8 @@ import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import pytest
-
 from controller_runtime.testing import workload_pods
-from controller_runtime.transport import NotFound
-from nodewright.operator.caches.api_resources import NODE, RESOURCE_SLICE
+from nodewright.operator.caches.api_resources import NODE
 from tests.cluster.plugin import run_plugin
 from tests.cluster.scenario import Scenario, package, scenario
 from tests.cluster.test_interrupts import WORKLOADS
@@ -91,28 +88,3 @@ async def test_a_checked_pod_and_an_approval_each_let_the_rollout_continue(s: Sc
     approved = await asyncio.to_thread(run_plugin, s.stage.cluster, ["approve", s.name])
     assert approved.returncode == 0, approved.stderr
     await s.until_status("complete", within=60)
-
-
-@scenario(within=120)
-async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: Scenario) -> None:
-    """HLT-1: the slice of the earlier generation still lists it."""
-    (node,) = await s.nodes(1)
-
-    async def publish(generation: int, devices: int) -> None:
-        pool = {"name": node, "generation": generation, "resourceSliceCount": 1}
-        spec = {"driver": "gpu.example.com", "nodeName": node, "pool": pool}
-        spec["devices"] = [{"name": f"gpu-{index}"} for index in range(devices)]
-        body = {"apiVersion": RESOURCE_SLICE.api_version, "kind": RESOURCE_SLICE.kind, "spec": spec}
-        await s.client.create(RESOURCE_SLICE, body | {"metadata": {"name": f"{node}-{generation}"}})
-
-    try:
-        await publish(1, 8)
-    except NotFound:
-        pytest.skip("this API server has no resource.k8s.io/v1")
-    s.rules("stage=apply:hang")
-    health = {"checks": [{"name": "gpus", "devices": "gpu.example.com"}], "timeout": "3s", "stableFor": "1s"}
-    await s.apply({"driver": package()}, health=health)
-    await s.until(lambda: s.ran("apply", node=node), "the driver is being installed")
-    await publish(2, 7)
-    s.go_on()
-    assert "was 8 before the change and is 7 now" in (await s.until_condition("RolloutStopped", within=60))["message"]

@@ -264,7 +264,9 @@ async def test_a_node_keeps_its_batch_and_a_restart_changes_nothing(commit, situ
         pick = json.loads(scene.node("node-1")["metadata"]["annotations"][f"{PREFIX}pick_{CR}"])
         scene.start()
         await asyncio.sleep(5)
-        assert json.loads(scene.node("node-1")["metadata"]["annotations"][f"{PREFIX}pick_{CR}"]) == pick
+        assert json.loads(scene.node("node-1")["metadata"]["annotations"][f"{PREFIX}pick_{CR}"]) == pick | {
+            "changed": True
+        }
         assert scene.status["nodeStatus"] == {"node-0": "complete", "node-1": "in_progress", "node-2": "waiting"}
 
         await scene.stop()

@@ -60,3 +60,44 @@ def the_rollout_is_halted() -> Shown:
 def an_approval_is_pending() -> Shown:
     """HLT-9"""
     return _after(70, "n0", "n1", approveAfter=[1])
+
+
+@state("FailedNodesFirst", "new revision first: n0", "pass their", f"kubectl nodewright explain {CR_NAME} n0")
+def a_failed_node_tries_the_fix() -> Shown:
+    """GUA-3"""
+    world = the_rollout_is_halted()
+    world.cr(packages={"driver": package("2.0.0")}, interruptionBudget={"count": 2}, health={})
+    world.run()
+    return world
+
+
+@state("NodeNotSelected", "stopped matching", "matches again", f"kubectl nodewright health accept {CR_NAME} n1")
+def it_lost_its_label() -> Shown:
+    """GUA-1"""
+    world = Shown("n1")
+    world.label("n1", pool="gpu")
+    world.cr(packages={"driver": package()}, nodeSelectors={"matchLabels": {"pool": "gpu"}}, health={})
+    world.run()
+    world.label("n1", pool=None)
+    world.run()
+    return world
+
+
+@state("NodeBeingRemoved", "being removed", "is deleted", DESCRIBE)
+def an_autoscaler_removes_it() -> Shown:
+    """GUA-1"""
+    world = Shown("n1")
+    world.taint("n1", ("ToBeDeletedByClusterAutoscaler", "NoSchedule"))
+    world.cr(packages={"driver": package()})
+    world.run()
+    return world
+
+
+@state("DevicesUnknown", "ResourceSlices of gpu.example.com", "1.34", "kubectl get resourceslices")
+def the_operator_cannot_list_devices() -> Shown:
+    """HLT-1"""
+    world = Shown("n1")
+    world.cr(packages={"driver": package()}, health={"checks": [{"name": "gpus", "devices": "gpu.example.com"}]})
+    world.publish(conditions=[{"type": "Waiting", "status": "True", "reason": "DevicesUnknown"}])
+    world.run()
+    return world

@@ -219,4 +219,5 @@ def test_a_changed_configuration_that_waits_is_told_though_no_status_shows_it() 
     world.cr(packages={"kernel": package(configMap={"a": "2"})})
     world.run()
     told = world.explained().conditions["ConfigUpdateHeld"]
-    assert told == "the change to a of package kernel is held: the package has not completed on n1"
+    assert told.startswith("the change to a of package kernel is held: the package has not completed on n1. ")
+    assert "the earlier configuration is still spreading; to stop it" in told  # GUA-3

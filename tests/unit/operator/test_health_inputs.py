@@ -26,8 +26,8 @@ def test_allocatable_triggers_only_a_nodewright_that_checks_the_node(phase: str 
 
 
 @pytest.mark.parametrize(
-    ("rebooted", "type_", "is_news"), [(True, "Xid", True), (True, "Ready", False), (False, "Xid", False)]
+    ("unproven", "type_", "is_news"), [(True, "Xid", True), (True, "Ready", False), (False, "Xid", False)]
 )
-def test_a_heartbeat_is_a_change_only_where_a_check_may_need_it(rebooted: bool, type_: str, is_news: bool) -> None:
-    state = {"phase": "verifying"} | ({"rebooted": "2026-01-01T00:00:00Z"} if rebooted else {})
+def test_a_heartbeat_is_a_change_only_where_a_check_may_need_it(unproven: bool, type_: str, is_news: bool) -> None:
+    state = {"phase": "changing" if unproven else "passed"}
     assert (node(state, type_=type_) != node(state, type_=type_, beat="2")) is is_news
