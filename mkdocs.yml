@@ -16,7 +16,7 @@ exclude_docs: |
   *.py
 nav:
   - Home: index.md
-  - Get started: [tutorial.md, install.md, nodewright.md, packages.md, glossary.md]
+  - Get started: [tutorial.md, install.md, nodewright.md, host.md, packages.md, glossary.md]
   - Roll out:
       - rollouts.md
       - changes.md
@@ -51,6 +51,7 @@ nav:
       - spec/contract.md
       - spec/health.md
       - spec/hooks.md
+      - spec/host.md
       - spec/interrupts.md
       - spec/jobs.md
       - spec/lifecycle.md

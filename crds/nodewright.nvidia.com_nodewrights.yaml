@@ -560,10 +560,254 @@ spec:
                       maxLength: 128
                       pattern: ^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-(0|[1-9][0-9]*|[0-9]*[a-zA-Z-][0-9a-zA-Z-]*)(\.(0|[1-9][0-9]*|[0-9]*[a-zA-Z-][0-9a-zA-Z-]*))*)?(\+[0-9a-zA-Z-]+(\.[0-9a-zA-Z-]+)*)?$
                     image:
-                      description: Registry and repository, without tag and digest.
+                      description: Registry and repository, without tag and digest. Required unless host is set.
                       type: string
                       minLength: 1
                       pattern: ^(([a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?(\.[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?)+(:[0-9]+)?|[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?:[0-9]+|localhost|\[[a-fA-F0-9:]+\](:[0-9]+)?)/)?[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*(/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*$
+                    host:
+                      description: The state that the host must have, instead of an image. Removing an item restores the original.
+                      type: object
+                      properties:
+                        osPackages:
+                          description: Packages for apt or dnf. They stay as they are when the item is removed.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                description: Name of the package.
+                                type: string
+                                minLength: 1
+                              version:
+                                description: Exact version. If unset, any installed version is kept.
+                                type: string
+                              state:
+                                description: Whether the package is installed or removed.
+                                type: string
+                                enum:
+                                - Present
+                                - Absent
+                                default: Present
+                            required:
+                            - name
+                          x-kubernetes-list-type: atomic
+                        files:
+                          description: Whole files.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              path:
+                                description: Absolute path. Missing directories are created.
+                                type: string
+                                pattern: ^/
+                              content:
+                                description: The file's text. Cannot be used with contentFrom.
+                                type: string
+                              contentFrom:
+                                description: Source of the content. A change of the source alone starts no rollout.
+                                type: object
+                                properties:
+                                  secretKeyRef:
+                                    description: A key of a Secret in the operator's namespace.
+                                    type: object
+                                    properties:
+                                      name:
+                                        description: Name of the object.
+                                        type: string
+                                        minLength: 1
+                                      key:
+                                        description: The key to select.
+                                        type: string
+                                        minLength: 1
+                                    required:
+                                    - name
+                                    - key
+                                  configMapKeyRef:
+                                    description: A key of a ConfigMap in the operator's namespace.
+                                    type: object
+                                    properties:
+                                      name:
+                                        description: Name of the object.
+                                        type: string
+                                        minLength: 1
+                                      key:
+                                        description: The key to select.
+                                        type: string
+                                        minLength: 1
+                                    required:
+                                    - name
+                                    - key
+                              mode:
+                                description: Octal mode in quotes. Defaults to "0600" for a Secret, else to the original's
+                                  mode or "0644".
+                                type: string
+                                pattern: ^0?[0-7]{3,4}$
+                              owner:
+                                description: User name or ID. Defaults to the original's, or root.
+                                anyOf:
+                                - type: integer
+                                - type: string
+                                x-kubernetes-int-or-string: true
+                              group:
+                                description: Group name or ID. Defaults to the original's, or root.
+                                anyOf:
+                                - type: integer
+                                - type: string
+                                x-kubernetes-int-or-string: true
+                              state:
+                                description: Whether the file is written or removed.
+                                type: string
+                                enum:
+                                - Present
+                                - Absent
+                                default: Present
+                            required:
+                            - path
+                          x-kubernetes-list-type: atomic
+                        lines:
+                          description: Single lines of existing files.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              path:
+                                description: Absolute path of an existing file.
+                                type: string
+                                pattern: ^/
+                              line:
+                                description: The whole line. It replaces the matching line, or is appended.
+                                type: string
+                              match:
+                                description: A regular expression in Python's syntax. It may match at most one line.
+                                type: string
+                              state:
+                                description: Whether the line is written or removed.
+                                type: string
+                                enum:
+                                - Present
+                                - Absent
+                                default: Present
+                            required:
+                            - path
+                          x-kubernetes-list-type: atomic
+                        kernelModules:
+                          description: Kernel modules to load or block.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                description: Name of the module, not an alias.
+                                type: string
+                                minLength: 1
+                              parameters:
+                                description: Parameters as name=value. If the module is already loaded, some need a reboot.
+                                type: array
+                                items:
+                                  type: string
+                                x-kubernetes-list-type: atomic
+                              state:
+                                description: Loaded now and at boot, or unloaded and blocked from loading.
+                                type: string
+                                enum:
+                                - Loaded
+                                - Blocked
+                                default: Loaded
+                            required:
+                            - name
+                          x-kubernetes-list-type: atomic
+                        sysctls:
+                          description: Kernel settings by key, such as vm.swappiness.
+                          type: object
+                          additionalProperties:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            x-kubernetes-int-or-string: true
+                        sysfs:
+                          description: Values by path below /sys. A path may contain * as a wildcard.
+                          type: object
+                          additionalProperties:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            x-kubernetes-int-or-string: true
+                        kernelArguments:
+                          description: Arguments to add to the kernel's command line, in order. Needs a reboot interrupt.
+                          type: array
+                          items:
+                            type: string
+                          x-kubernetes-list-type: atomic
+                        units:
+                          description: systemd units. Only the package's interrupt restarts a running unit.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                description: Full name, such as iscsid.service.
+                                type: string
+                                minLength: 1
+                              content:
+                                description: The unit file. If unset, the host's own is used.
+                                type: string
+                              dropins:
+                                description: Files that override parts of the unit.
+                                type: array
+                                items:
+                                  type: object
+                                  properties:
+                                    name:
+                                      description: File name, ending in .conf.
+                                      type: string
+                                      minLength: 1
+                                    content:
+                                      description: The drop-in's text.
+                                      type: string
+                                      minLength: 1
+                                  required:
+                                  - name
+                                  - content
+                                x-kubernetes-list-type: atomic
+                              enabled:
+                                description: Whether the unit starts at boot. If unset, it follows state.
+                                type: boolean
+                              state:
+                                description: If unset, the unit is neither started nor stopped.
+                                type: string
+                                enum:
+                                - Started
+                                - Stopped
+                                - Masked
+                            required:
+                            - name
+                          x-kubernetes-list-type: atomic
+                        scripts:
+                          description: Scripts, for what the other fields do not cover.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                description: Name of the script, unique on a host.
+                                type: string
+                                minLength: 1
+                              apply:
+                                description: 'Makes the change. Without a #! line, /bin/sh -e runs it.'
+                                type: string
+                                minLength: 1
+                              check:
+                                description: Exits with 0 if nothing is to do, or 1 if apply must run. If unset, apply runs
+                                  once per text.
+                                type: string
+                              undo:
+                                description: Runs when the script is removed or the package is uninstalled.
+                                type: string
+                            required:
+                            - name
+                            - apply
+                          x-kubernetes-list-type: atomic
                     containerSHA:
                       description: A sha256 digest. If set, the image is pulled by this digest instead of by tag.
                       type: string
@@ -797,7 +1041,14 @@ spec:
                           default: false
                   required:
                   - version
-                  - image
+                  anyOf:
+                  - required:
+                    - image
+                  - required:
+                    - host
+                  x-kubernetes-validations:
+                  - rule: '!has(self.image) || !has(self.host)'
+                    message: has both image and host; set only one
             default: {}
           status:
             description: The status that the operator reports. Editing it has no effect.

@@ -32,6 +32,7 @@ USAGE: Final = f"""\
 usage: nodewright-agent MODE ROOT_MOUNT COPY_DIR
        nodewright-agent interrupt ROOT_MOUNT COPY_DIR DATA
        nodewright-agent --version
+       nodewright-agent --supports FEATURE
 MODE: {", ".join(STAGES)}, or one of these with {CHECK}
 ROOT_MOUNT: where the host's root is mounted. If omitted, it is {LEGACY_ROOT_MOUNT},
             and SKYHOOK_DATA_DIR is copied to COPY_DIR first

@@ -13,6 +13,7 @@ from typing import Final
 
 from nodewright.agent import __version__, config, mounts
 from nodewright.agent.arguments import USAGE, Invocation, parse
+from nodewright.agent.declared import contract
 from nodewright.agent.errors import AgentError, UsageError
 from nodewright.agent.host import Host, absolute
 from nodewright.agent.interrupts import InterruptRun
@@ -42,6 +43,8 @@ def main(arguments: Sequence[str] | None = None, environment: Mapping[str, str] 
     if list(arguments) in (["--help"], ["-h"]):
         sys.stdout.write(f"{USAGE}\n")
         return SUCCESS
+    if list(arguments[:1]) == ["--supports"]:
+        return SUCCESS if list(arguments[1:]) == [contract.FEATURE] else FAILURE
     try:
         invocation = parse(arguments)
     except UsageError as error:
@@ -75,6 +78,13 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
 
 
 def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer, shutdown: Shutdown) -> bool:
+    if contract.VARIABLE in environment and invocation.interrupt is None:
+        from nodewright.agent.declared import stage  # image packages start faster without it
+
+        with tracer.span(f"host {invocation.mode}", mode=invocation.mode) as span:
+            succeeded = stage.run(invocation, environment, shutdown)
+            span.error = None if succeeded else "failed"
+        return succeeded
     settings = Settings.from_environment(environment)
     host = Host(invocation.root_mount)
     if invocation.legacy:

@@ -30,16 +30,18 @@ def run(
     directory: str,
     out: Line,
     err: Line,
+    change_root: Callable[[Path], None] | None = None,
 ) -> int:
     """Run the command and return its exit code, or the negated signal number if a signal ended it.
 
     `root` is the program's root directory. The command and the working directory (`directory`) are resolved inside
     `root`. The program runs in its own session, so it does not receive signals that are sent to the agent.
+    `change_root` enters `root` instead of a plain chroot.
     """
 
     def enter() -> None:
         if root != Path("/"):
-            os.chroot(root)
+            (change_root or os.chroot)(root)
         os.chdir(directory)
 
     try:

@@ -157,6 +157,10 @@ def _legacy(crd: dict[str, Any], *, kind: str, plural: str) -> dict[str, Any]:
     if drain_config := root["properties"]["spec"]["properties"].get("drainConfig"):
         for name in _NOT_IN_LEGACY_DRAIN_CONFIG:
             del drain_config["properties"][name]
+    if packages := root["properties"]["spec"]["properties"].get("packages"):
+        fields = packages["additionalProperties"]["properties"]
+        del fields["host"]
+        fields["image"]["description"] = "Registry and repository, without tag and digest."
     columns = [
         each for each in version["additionalPrinterColumns"] if each["name"] in ("Status", "Age", "Complete Nodes")
     ]

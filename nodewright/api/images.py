@@ -27,7 +27,7 @@ _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 def image_faults(image: str, path: str) -> Iterator[Fault]:
     """Yield the validation errors of a package's `image`. A colon before the last `/` starts a registry's port."""
     if not image:
-        yield Fault(path, None, "is required")
+        yield Fault(path, None, "is required unless host is set", reads=(path.removesuffix("image") + "host",))
         return
     told = False
     if image.split() != [image]:

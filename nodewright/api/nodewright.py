@@ -11,11 +11,12 @@ from functools import cached_property
 from typing import Any, Final
 
 import msgspec
-from pydantic import ConfigDict, Field
+from pydantic import ConfigDict, Field, SerializerFunctionWrapHandler, field_serializer
 
 from nodewright.api.durations import Duration, DurationError, duration_seconds
 from nodewright.api.health import Health
 from nodewright.api.hooks import Hook
+from nodewright.api.host import Host
 from nodewright.api.images import IMAGE_PATTERN
 from nodewright.api.quantities import Quantity
 from nodewright.api.selectors import LabelSelector, Matcher
@@ -159,7 +160,16 @@ class Uninstall(Model):
 
 
 class Package(Model):
-    """One unit of work: an image whose scripts run on the host."""
+    """One unit of work: an image whose scripts run on the host, or a declared state of the host."""
+
+    model_config = ConfigDict(
+        json_schema_extra={
+            "anyOf": [{"required": ["image"]}, {"required": ["host"]}],
+            "x-kubernetes-validations": [
+                {"rule": "!has(self.image) || !has(self.host)", "message": "has both image and host; set only one"}
+            ],
+        }
+    )
 
     name: str | None = Field(default=None, description="Must not be set. The package's key in packages is its name.")
     version: str = Field(
@@ -169,8 +179,12 @@ class Package(Model):
     )
     image: str = Field(
         default="",
-        description="Registry and repository, without tag and digest.",
-        json_schema_extra={"required": True, "minLength": 1, "pattern": IMAGE_PATTERN},
+        description="Registry and repository, without tag and digest. Required unless host is set.",
+        json_schema_extra={"minLength": 1, "pattern": IMAGE_PATTERN},
+    )
+    host: Host | None = Field(
+        default=None,
+        description="The state that the host must have, instead of an image. Removing an item restores the original.",
     )
     container_sha: str | None = Field(
         default=None,
@@ -209,9 +223,22 @@ class Package(Model):
     )
     uninstall: Uninstall = Field(default_factory=Uninstall, description="Settings for uninstalling the package.")
 
+    def model_post_init(self, context: object, /) -> None:
+        """Turn a host package into an ordinary one, so that the engine knows no item (HST-1, HST-2).
+
+        The declaration becomes the configuration, and the package's interrupt follows each change of it.
+        """
+        if self.host is not None and not self.config_map and not self.config_interrupts:
+            interrupts = dict.fromkeys(self.host.configuration, self.interrupt) if self.interrupt else {}
+            self.__dict__.update(config_map=self.host.configuration, config_interrupts=interrupts)
+
+    @field_serializer("config_map", "config_interrupts", mode="wrap")
+    def _as_written(self, value: object, serialize: SerializerFunctionWrapHandler) -> Any:
+        return serialize(value) if self.host is None else {}
+
     @property
     def image_reference(self) -> str:
-        """The image to pull: by digest if pinned, otherwise by version (CON-22)."""
+        """The image to pull: by digest if pinned, otherwise by version (CON-22). Not for a host package."""
         return f"{self.image}@{self.container_sha}" if self.container_sha else f"{self.image}:{self.version}"
 
     @property

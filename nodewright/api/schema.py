@@ -77,6 +77,8 @@ def _type_schema(annotation: Any, *, defaults: bool) -> Schema:
         alternatives = {each for each in arguments if each is not type(None)}
         if alternatives == set(get_args(Quantity)):
             return QUANTITY
+        if alternatives == {int, str}:
+            return {name: value for name, value in QUANTITY.items() if name != "pattern"}
         if len(alternatives) == 1:
             return _type_schema(alternatives.pop(), defaults=defaults)
     if origin is tuple:

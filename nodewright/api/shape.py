@@ -232,11 +232,18 @@ def _is_deep(document: object) -> bool:
     return True
 
 
+def _is_package(value: object) -> bool:
+    """Whether the value of a key such as `sysctls` is a package of that name."""
+    return isinstance(value, dict) and "version" in value
+
+
 def _without_nulls(document: object) -> Any:
-    """Remove nulls, except in `matchLabels`, where dropping a label would make the selector match more objects."""
+    """Remove nulls, except where that would silently widen a selector or drop a host setting."""
     if isinstance(document, dict):
         return {
-            name: value if name == "matchLabels" else _without_nulls(value)
+            name: value
+            if name == "matchLabels" or (name in ("sysctls", "sysfs") and not _is_package(value))
+            else _without_nulls(value)
             for name, value in document.items()
             if value is not None
         }
@@ -245,7 +252,7 @@ def _without_nulls(document: object) -> Any:
     return document
 
 
-_MAPS: Final = frozenset({"packages", "configMap", "configInterrupts", "dependsOn", "matchLabels"})
+_MAPS: Final = frozenset({"packages", "configMap", "configInterrupts", "dependsOn", "matchLabels", "sysctls", "sysfs"})
 """Fields whose children are entries of a map, not fields."""
 
 

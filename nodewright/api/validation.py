@@ -105,6 +105,10 @@ def _nodewright_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
     for name, package in spec.packages.items():
         yield from _package_faults(name, package, entry("spec.packages", name))
     yield from dependency_faults(spec.packages)
+    if any(package.host for package in spec.packages.values()):
+        from nodewright.api.host_conflicts import conflict_faults
+
+        yield from conflict_faults(spec)
 
 
 def _pacing_faults(spec: NodeWrightSpec) -> Iterator[Fault]:
@@ -158,12 +162,18 @@ def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
     if package.name is not None:
         yield Fault(child(path, "name"), package.name, "must not be set; the package's key is its name")
     yield from _version_faults(package.version, child(path, "version"))
-    yield from image_faults(package.image, child(path, "image"))
+    if package.host is not None:
+        from nodewright.api.host_validation import host_package_faults
+
+        yield from host_package_faults(package, package.host, path)
+    else:
+        yield from image_faults(package.image, child(path, "image"))
     if package.container_sha and CONTAINER_SHA.fullmatch(package.container_sha) is None:
         yield Fault(
             child(path, "containerSHA"), package.container_sha, "must be sha256: followed by 64 lower-case hex digits"
         )
-    yield from _config_faults(package, path)
+    if package.host is None:
+        yield from _config_faults(package, path)
     yield from environment_faults(package.env, child(path, "env"))
     if package.agent_image_override:
         yield from agent_image_faults(package.agent_image_override, child(path, "agentImageOverride"))

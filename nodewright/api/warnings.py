@@ -143,13 +143,14 @@ def _budget_warnings(spec: NodeWrightSpec, interrupted: list[str]) -> Iterator[F
 
 
 def _package_warnings(package: Package, path: str, settings: WarningSettings) -> Iterator[Fault]:
-    if has_build_metadata(package.version) and not package.container_sha:
+    if has_build_metadata(package.version) and not package.container_sha and package.host is None:
         message = "has build metadata, which is not valid in an image tag; set containerSHA"
         yield Fault(child(path, "version"), package.version, message)
     interrupts = {child(path, "interrupt"): package.interrupt} if package.interrupt else {}
-    interrupts |= {
-        entry(child(path, "configInterrupts"), name): each for name, each in package.config_interrupts.items()
-    }
+    if package.host is None:
+        interrupts |= {
+            entry(child(path, "configInterrupts"), name): each for name, each in package.config_interrupts.items()
+        }
     for where, interrupt in interrupts.items():
         yield from _services_warnings(interrupt, where)
     if any(each.type is InterruptType.REBOOT for each in interrupts.values()):
@@ -165,7 +166,12 @@ def _package_warnings(package: Package, path: str, settings: WarningSettings) ->
         if variable.get("name") in APPENDED_ENV:
             message = "has no effect: the operator overrides this variable"
             yield Fault(child(child(path, "env", index), "name"), variable["name"], message)
-    yield from _secret_warnings(package, child(path, "configMap"))
+    if package.host is None:
+        yield from _secret_warnings(package, child(path, "configMap"))
+    else:
+        from nodewright.api.host_warnings import host_warnings
+
+        yield from host_warnings(package.host, child(path, "host"), has_interrupt=package.interrupt is not None)
 
 
 def _services_warnings(interrupt: Interrupt | None, path: str) -> Iterator[Fault]:

@@ -16,6 +16,7 @@ import yaml
 
 from nodewright.api import keys
 from nodewright.api.deployment_policy import parse_policy
+from nodewright.api.host_conflicts import conflict_warnings
 from nodewright.api.maintenance_validation import maintenance_warnings
 from nodewright.api.nodewright import NodeWright, NodeWrightSpec, parse_nodewright
 from nodewright.api.shape import Fault, parse_leniently
@@ -82,9 +83,10 @@ def find(files: Sequence[str]) -> list[Finding]:
     """Return all findings for these files, in file order."""
     found: list[Finding] = []
     seen: dict[tuple[str, str], str] = {}
+    specs: dict[str, NodeWrightSpec] = {}
     try:
         for file in files_of(files):
-            found += _in_file(file, seen)
+            found += _in_file(file, seen, specs)
     except ManifestError as error:
         found.append(_of_file(str(error)))
     if not seen and not found:
@@ -93,11 +95,12 @@ def find(files: Sequence[str]) -> list[Finding]:
     return found
 
 
-def _in_file(file: str, seen: dict[tuple[str, str], str]) -> Iterator[Finding]:
+def _in_file(file: str, seen: dict[tuple[str, str], str], specs: dict[str, NodeWrightSpec]) -> Iterator[Finding]:
     try:
         source, text = read_text(file)
         for document in documents_in(source, text):
             yield from _in_document(document, seen)
+            yield from _conflicts(document, specs)
     except ManifestError as error:  # the rest of this file cannot be read
         yield _of_file(str(error))
 
@@ -129,6 +132,15 @@ def _in_document(document: Document, seen: dict[tuple[str, str], str]) -> Iterat
         yield _finding(document, "warning", warning)
     if document.kind == keys.NODEWRIGHT_KIND:
         yield from _notes(document)
+
+
+def _conflicts(document: Document, earlier: dict[str, NodeWrightSpec]) -> Iterator[Finding]:
+    """Compare a NodeWright's host packages with those of the earlier ones, and add it to them (HST-6)."""
+    if document.kind == keys.NODEWRIGHT_KIND and isinstance(parsed := parse_nodewright(document.fields), NodeWright):
+        earlier.pop(document.name, None)
+        for warning in conflict_warnings(parsed.spec, earlier):
+            yield _finding(document, "warning", warning)
+        earlier[document.name] = parsed.spec
 
 
 def _warnings(document: Document) -> list[Fault]:

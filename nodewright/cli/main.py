@@ -15,6 +15,7 @@ from nodewright.cli import streams
 from nodewright.cli.commands import (
     completion,
     health,
+    host,
     lifecycle,
     lint,
     migrate,
@@ -86,6 +87,7 @@ def application(*, with_operator: bool) -> typer.Typer:
     for each in (reading, lifecycle, health, nodes, packages, resets, migrate, completion, version, lint, simulate):
         each.register(app)
     package_author.register(app)
+    host.register(app)
     if with_operator:
         app.command("operator", cls=OwnCommand)(operator)
     return app

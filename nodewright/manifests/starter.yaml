@@ -19,26 +19,22 @@ spec:
   interruptionBudget:
     count: 2
 
-  # A package is a container image with scripts that run as root on the host.
-  # `nodewright package new tuning` creates one.
+  # This package declares the state of the host. For a package with its own image, see `nodewright init --image`.
   packages:
     tuning:
-      image: registry.example.com/packages/tuning # without a tag
-      version: 1.0.0 # the image's tag; raise it to upgrade
+      version: 1.0.0 # an edit needs no new version
 
-      # Files that the package's scripts can read. An edit runs only the config stage again.
-      configMap:
-        tuning.conf: |
-          vm.swappiness=1
+      # Each setting takes effect and survives a reboot. Remove one, and the original returns.
+      # There are also osPackages, files, lines, kernelModules, sysfs, kernelArguments, units and scripts.
+      host:
+        sysctls:
+          vm.swappiness: 1
 
-      # Cordon and drain each node, then reboot it. Other types: service, restartAllServices, noop.
+      # Cordon and drain each node, then reboot it, also after an edit. Other types: service, restartAllServices, noop.
       # interrupt:
       #   type: reboot
 
-      # The interrupt above follows an install or upgrade. These follow an edit of a file in configMap.
-      # configInterrupts: {tuning.conf: {type: reboot}}
-
-      # Allow `kubectl nodewright package uninstall tuning`. The package needs uninstall steps.
+      # Restore the originals when this NodeWright is deleted, and allow `kubectl nodewright package uninstall tuning`.
       # uninstall:
       #   enabled: true
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from nodewright.api import keys
+from nodewright.api.host import DECLARATION_FILE
 from nodewright.api.nodewright import Package, Resources
 from nodewright.api.tolerations import Toleration
 from nodewright.model.node_state import Entry, Stage
@@ -70,6 +71,8 @@ def stage_job(
     unproven: int = 0,
     traceparent: str | None = None,
     mounted: tuple[str, ...] | None = None,
+    data: Mapping[str, str] | None = None,
+    crs: Iterable[CR] = (),
 ) -> dict[str, Any]:
     """Return the Job that runs the entry's stage on the node. Interrupt stages use `interrupt_job`.
 
@@ -80,10 +83,16 @@ def stage_job(
     `order` is the node's position in the rollout. `unproven` counts consecutive failures that the package did not cause
     (JOB-6). `traceparent` is the trace to join, or None. `mounted` are the ConfigMap keys to mount if the entry's
     version differs from the spec's. By default, the spec's keys are mounted.
+
+    A host package also needs the ConfigMap's current `data`, and all NodeWrights as `crs` (HST-6).
     """
+    data = package.config_map if data is None else data
+    source = image_of(package, entry)
+    # An empty declaration changes nothing. It occurs while the change from an image to `host` is held.
+    declaration = data.get(DECLARATION_FILE, None if source[0] else "")
     template = _template(
         package, Same(tolerations_of(cr)), cr.name, cr.meta.uid, package_name, entry.version, entry.stage,
-        entry.generation, settings, tuple(package.config_map) if mounted is None else mounted, image_of(package, entry),
+        entry.generation, settings, tuple(data) if mounted is None else mounted, source, declaration,
     )  # fmt: skip
     own = template.agent_env
     if entry.rerun_id:
@@ -91,6 +100,12 @@ def stage_job(
             cr.name, cr.meta.uid, package_name, package, entry.version, entry.generation, settings, [entry.rerun_id]
         )
     env = [*own, *([_FORCE_STEPS] if entry.force_steps else []), *start_env(order, traceparent)]
+    if declaration is not None:
+        from nodewright.workloads import host_packages
+
+        env.append(
+            host_packages.assignment(cr, package, entry, node, crs, declaration=declaration, directory=CONFIGMAP_DIR)
+        )
     metadata_configmap = keys.node_metadata_configmap_name(cr=cr.name, node=node.name)
     return job_body(
         keys.job_name(cr=cr.name, package=package_name, version=entry.version, stage=entry.stage.value, node=node.name),
@@ -221,6 +236,7 @@ def _template(
     settings: PlanSettings,
     mounted: tuple[str, ...],
     source: tuple[str, str],
+    declaration: str | None,
 ) -> _Template:
     directory = copy_dir(cr=cr, uid=uid, package=name, version=version, generation=generation, settings=settings)
     repository, digest = source
@@ -234,6 +250,15 @@ def _template(
         ]
         configmap = keys.package_configmap_name(cr=cr, package=name, version=version)
         volumes.append({"name": "configmap", "configMap": {"name": configmap}})
+    first = {"command": ["/bin/sh", "-c", _COPY], "env": [{"name": "SKYHOOK_DIR", "value": directory}]}
+    if declaration is not None:
+        from nodewright.workloads import host_packages
+
+        image = package.agent_image_override or settings.agent_image
+        first = host_packages.probe(image)
+        if sources := host_packages.sources_volume(package, declaration, stage):
+            mounts.append(host_packages.SOURCES_MOUNT)
+            volumes.append(sources)
     step: dict[str, Any] = {
         "imagePullPolicy": settings.package_image_pull_policy,
         "securityContext": {"privileged": True},
@@ -248,13 +273,7 @@ def _template(
         inputs=dump(inputs_of(package, settings, tolerations.value)),
         agent_env=agent_env(cr, uid, name, package, version, generation, settings),
         pod=_pod(package, tolerations.value, image, settings),
-        init_container={
-            "name": f"{short}-init",
-            "image": image,
-            "command": ["/bin/sh", "-c", _COPY],
-            "env": [{"name": "SKYHOOK_DIR", "value": directory}],
-            **step,
-        },
+        init_container={"name": f"{short}-init", "image": image, **first, **step},
         stage_container={"name": f"{short}-{stage.value}", "args": [stage.value, HOST_ROOT, directory], **agent},
         check_container={
             "name": f"{short}-{stage.value}check",

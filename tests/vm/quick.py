@@ -68,7 +68,12 @@ class Quick:
         node = Node(metadata=ObjectMeta(name=self.guest.name, uid="node-uid"))
         settings = PlanSettings(agent_image=self.images.agent())
         entry = Entry(
-            name=name, version=parsed.version, stage=Stage(stage), state=State.IN_PROGRESS, generation=generation
+            name=name,
+            version=parsed.version,
+            stage=Stage(stage),
+            state=State.IN_PROGRESS,
+            generation=generation,
+            interrupt_pending=parsed.interrupt is not None,
         )
         common = {"cr": cr, "package_name": name, "package": parsed, "entry": entry, "node": node, "settings": settings}
         if stage in ("interrupt", "uninstall-interrupt"):

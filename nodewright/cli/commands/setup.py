@@ -12,6 +12,9 @@ from nodewright.cli.flags import OfflineCommand, Output, flags_of
 def init(
     context: typer.Context,
     name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the new NodeWright.")] = "demo",
+    image: Annotated[
+        bool, typer.Option("--image", help="Use a package with its own image, not a host package.")
+    ] = False,
 ) -> None:
     """Print a commented NodeWright to start from.
 
@@ -23,7 +26,8 @@ def init(
 
     from nodewright.manifests.reader import documents_in, faults_of
 
-    text = files("nodewright.manifests").joinpath("starter.yaml").read_text(encoding="utf-8")
+    starter = "starter-image.yaml" if image else "starter.yaml"
+    text = files("nodewright.manifests").joinpath(starter).read_text(encoding="utf-8")
     (document,) = documents_in("init", text)
     document.fields["metadata"]["name"] = name
     for fault in faults_of(document) or ():

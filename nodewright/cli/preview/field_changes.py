@@ -22,7 +22,17 @@ _KINDS: Final[Mapping[str, tuple[Resource, type[Model]]]] = {
     keys.DEPLOYMENT_POLICY_KIND: (resources.DEPLOYMENT_POLICY, DeploymentPolicySpec),
     keys.MAINTENANCE_POLICY_KIND: (resources.MAINTENANCE_POLICY, MaintenancePolicySpec),
 }
-_MAPS: Final = (".packages", ".configMap", ".configInterrupts", ".dependsOn", ".matchLabels", ".labels", ".annotations")
+_MAPS: Final = (
+    ".packages",
+    ".configMap",
+    ".configInterrupts",
+    ".dependsOn",
+    ".matchLabels",
+    ".labels",
+    ".annotations",
+    ".sysctls",
+    ".sysfs",
+)
 _LONGEST_VALUE: Final = 40
 
 

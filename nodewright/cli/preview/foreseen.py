@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nodewright.api.hooks import Hook
-from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.nodewright import NodeWrightSpec, Package
 from nodewright.api.workloads import Pacing
 from nodewright.cli.preview.package_steps import Step
 from nodewright.engine.node.owed import merged
@@ -48,6 +48,7 @@ class Foreseen:
     """
     together: frozenset[str] = frozenset()
     """The nodes that a MaintenancePolicy with `topology.together` selects."""
+    host_packages: frozenset[str] = frozenset()
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -123,6 +124,12 @@ def config_changes(before: CR | None, spec: NodeWrightSpec) -> dict[str, list[st
     for name, package in spec.packages.items():
         old = before.spec.packages.get(name) if before is not None and before.spec is not None else None
         if old is not None and old.version == package.version and old.config_map != package.config_map:
-            every = {*old.config_map, *package.config_map}
-            changed[name] = sorted(k for k in every if old.config_map.get(k) != package.config_map.get(k))
+            had, has = _configuration(old), _configuration(package)
+            changed[name] = sorted(key for key in had | has if had.get(key) != has.get(key))
     return changed
+
+
+def _configuration(package: Package) -> dict[str, object]:
+    if package.host is None:
+        return dict(package.config_map)
+    return {f"host.{kind}": items for kind, items in package.host.declaration.items()}

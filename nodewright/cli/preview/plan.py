@@ -66,6 +66,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         config_changes(before, cr.spec),
     )
     found.health = health.described(cr.spec.health)
+    found.host_packages = frozenset(name for name, package in cr.spec.packages.items() if package.host)
     found.hooks = cr.spec.hooks
     found.pacing, found.pre_pulls = cr.spec.pacing, cr.spec.pre_pull_images
     found.together = _together(sight)

@@ -52,7 +52,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line(f"  one {kind}{services} per node for {packages}; the node is cordoned and drained first")
     for name, changed in found.config.items():
         files = ", ".join(changed)
-        line(f"  configMap of {name}: the change to {files} is applied after every node has completed the package")
+        field = "declaration" if name in found.host_packages else "configMap"
+        line(f"  {field} of {name}: the change to {files} is applied after every node has completed the package")
     if found.pacing is Pacing.ROLLING and found.started.keys() - found.together:
         line("  pacing is Rolling: without a strategy, the next node starts as soon as the budget allows")
     if found.pacing is Pacing.ROLLING and found.started.keys() & found.together:

@@ -14,6 +14,7 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.model.objects import ContainerStatus, ContainerTerminated, ContainerWaiting, Job, Pod, owner_uid
+from nodewright.words import printable
 
 _UNPROVEN_REASONS = frozenset({"ContainerStatusUnknown", "Unknown"})
 _STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
@@ -252,7 +253,17 @@ def last_failure(pods: Sequence[Pod]) -> str:
         end = status.state.terminated
         if end is not None and end.exit_code != 0:
             why = f", {end.reason}" if end.reason not in ("", "Error") else ""
-            return f"exit code {end.exit_code}{why} in container {status.name}"
+            message = failure_message(pods)
+            return f"exit code {end.exit_code}{why} in container {status.name}{f': {message}' if message else ''}"
+    return ""
+
+
+def failure_message(pods: Sequence[Pod]) -> str:
+    """Return the termination message of the latest failed attempt on one line, or "" (HST-9)."""
+    for pod in [pod for pod in pods if is_genuine_failure(pod)][-1:]:
+        for status in pod.status.init_container_statuses:
+            if (end := status.state.terminated) is not None and end.exit_code != 0:
+                return printable(" ".join(end.message.split()))
     return ""
 
 

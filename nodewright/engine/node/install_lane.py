@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from nodewright.api.nodewright import Package
 from nodewright.engine.node.config_changes import is_of_other_config
 from nodewright.engine.node.cr_scope import Scope
-from nodewright.engine.node.evidence import Verdict, last_failure
+from nodewright.engine.node.evidence import Verdict, failure_message, last_failure
 from nodewright.engine.node.job_views import JobView, NodeJobs, Reboot
 from nodewright.engine.node.owed import is_through, next_stage, owed_interrupts
 from nodewright.engine.node.package_order import unmet_dependency
@@ -197,4 +197,7 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
 def _again(view: JobView) -> str:
     """Return a message suffix such as " again after 2 failed attempts", or "" if no attempt has failed."""
     failures = view.evidence.restarts
-    return f" again after {failures} failed {'attempt' if failures == 1 else 'attempts'}" if failures else ""
+    if not failures:
+        return ""
+    message = failure_message(view.pods)
+    return f" again after {failures} failed {'attempt' if failures == 1 else 'attempts'}{message and f': {message}'}"

@@ -117,8 +117,9 @@ def _images(scope: Scope, node: NodeFacts) -> Images:
         package, entry = scope.spec.packages[facts.name], facts.entry
         if entry is not None and entry.version != package.version:  # it is uninstalled with its own image (SAF-10)
             repository, digest = image_of(package, entry)
-            images[f"{repository}@{digest}" if digest else f"{repository}:{entry.version}"] = facts.name
-        if entry is None or entry.version == package.version or facts.name not in scope.uninstalls:
+            if repository:
+                images[f"{repository}@{digest}" if digest else f"{repository}:{entry.version}"] = facts.name
+        if package.image and (entry is None or entry.version == package.version or facts.name not in scope.uninstalls):
             images[package.image_reference] = facts.name
         images.setdefault(package.agent_image_override or scope.settings.agent_image, "")
     return images

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from nodewright.api.keys import IGNORE_LABEL
 from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Phase
+from nodewright.engine.node.evidence import failure_message
 from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.unresponsive import WAY_OUT, stalls_at
 from nodewright.engine.rollout.out_of_service import blocks_until, has_failed, is_out_of_service
@@ -166,14 +167,28 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
         texts.append((problem, "apply a fix, or use kubectl nodewright health retry or accept"))
     if stages:
         where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
-        texts.append((f"stages{where}", "rerun the package, change it, or delete the failed Jobs"))
+        texts.append(
+            (
+                f"stages{where}{_first_message(result, stages)}",
+                "rerun the package, change it, or delete the failed Jobs",
+            )
+        )
     if uninstalls:
         where = f"{_whose(uninstalls)} failed permanently on {first_names(list(uninstalls), 'node')}"
-        texts.append((f"uninstalls{where}", "delete the failed Jobs"))
+        texts.append((f"uninstalls{where}{_first_message(result, uninstalls)}", "delete the failed Jobs"))
     if late:
         where = first_names(late, "node")
         texts.append((f"the drain exceeded drainConfig.timeout on {where}", "remove the pods, or reset the node"))
     return texts
+
+
+def _first_message(result: PassResult, failed: Mapping[str, set[str]]) -> str:
+    """Quote the first termination message of these nodes' failed packages (HST-9)."""
+    for node in sorted(failed):
+        for package in result.facts[node].packages:
+            if package.name in failed[node] and package.view and (message := failure_message(package.view.pods)):
+                return f" ({node}: {message})"
+    return ""
 
 
 def _whose(packages: Mapping[str, set[str]]) -> str:

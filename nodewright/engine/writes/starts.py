@@ -196,7 +196,8 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         settings=settings,
         unproven=context.snapshot.unproven.get(package_facts.job_name, 0),
         traceparent=context.snapshot.traceparent,
-        mounted=tuple(data),
+        data=data,
+        crs=context.snapshot.crs,
     )
     return JobCreate(package_facts.job_name, body, package_facts.name, package_facts.stage.value, run)
 

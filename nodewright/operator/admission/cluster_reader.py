@@ -9,6 +9,7 @@ from typing import Protocol
 from controller_runtime.clock import Clock
 from controller_runtime.transport import NotFound, Resource
 from nodewright.api.keys import is_dns_subdomain
+from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.model.objects import Node
 from nodewright.operator.admission.fleet import Fleet
 from nodewright.operator.caches import api_resources
@@ -78,6 +79,10 @@ class ClusterReader:
         except NotFound:
             return False
         return True
+
+    def other_specs(self, name: str) -> dict[str, NodeWrightSpec]:
+        """Return the readable specs of all NodeWrights except `name`."""
+        return {cr.name: cr.spec for cr in self._catalog.crs() if cr.spec is not None and cr.name != name}
 
     def users_of_policy(self, name: str) -> list[str]:
         """Return the sorted names of the NodeWrights that use the policy."""

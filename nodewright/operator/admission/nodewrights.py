@@ -55,6 +55,10 @@ class NodeWrightValidator:
             what = f"DeploymentPolicy {verdict.spec.deployment_policy} could not be read: {error}; try again"
             return deny(what, code=503, reason="ServiceUnavailable")
         warnings += verdict.warnings
+        if any(package.host for package in verdict.spec.packages.values()):
+            from nodewright.api.host_conflicts import conflict_warnings
+
+            warnings += conflict_warnings(verdict.spec, self._cluster.other_specs(request.name or metadata.name))
         if _concerns_nodes(verdict.spec, before):
             await self._cluster.wait_synced()
             nodes = self._cluster.nodes

@@ -155,10 +155,12 @@ def test_the_spec_has_every_field_of_the_contract_and_no_pause() -> None:
     }  # fmt: skip
     package = schema_of(CRDS[0], "spec.packages.*")
     assert set(package["properties"]) == {
+        "host",
         "name", "version", "image", "containerSHA", "interrupt", "dependsOn", "configMap", "configInterrupts", "env",
         "agentImageOverride", "resources", "gracefulShutdown", "stageTimeout", "uninstall",
     }  # fmt: skip
-    assert package["required"] == ["version", "image"]
+    assert package["required"] == ["version"]
+    assert package["anyOf"] == [{"required": ["image"]}, {"required": ["host"]}], "HST-1"
     assert schema_of(CRDS[0], "spec.packages.*.interrupt")["required"] == ["type"]
 
 
@@ -245,4 +247,4 @@ def test_the_complete_sample_shows_every_field_but_alternatives_and_what_is_beyo
         "runtimeRequiredCordonAfter",
     }
     shown = {field for package in complete["packages"].values() for field in package}
-    assert set(schema_of(CRDS[0], "spec.packages.*")["properties"]) - shown == {"name"}
+    assert set(schema_of(CRDS[0], "spec.packages.*")["properties"]) - shown == {"name", "host"}

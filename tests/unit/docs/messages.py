@@ -356,6 +356,31 @@ def hooks() -> Iterator[Case]:
     yield from _warned({"hooks": [{**hook, "when": "Health", "query": "up == 0"}]})
 
 
+def host_packages() -> Iterator[Case]:
+    def host(**kinds: Any) -> dict[str, Any]:
+        return {"packages": {"tuning": {"version": "1.2.3", "host": kinds}}}
+
+    file = {"path": "/etc/a", "content": "a"}
+    yield from _spec(
+        "HST-7",
+        tuning(host={}),
+        host(kernelArguments=["nosmt"] * 200),
+        host(files=[file, file, {"path": "/etc/a/b"}, {**file, "path": "/proc/a"}, {**file, "path": "etc/b"}]),
+        host(files=[{**file, "state": "Absent"}, {"path": "/etc/b", "contentFrom": {}}]),
+        host(files=[{"path": "/etc/a", "contentFrom": {"secretKeyRef": {"name": "other/ca"}}}]),
+        host(files=[{"path": "/" + "a" * 256, "content": "a" * 2**20}]),
+        host(lines=[{"path": "/etc/a", "match": "("}]),
+        host(sysctls={"kernel.shmmax": 2**63, "vm.swappiness": "1\n"}, sysfs={"/sys/a": ""}),
+        host(units=[{"name": "getty@.service", "enabled": True, "dropins": [{"name": "a.conf"}]}]),
+        host(scripts=[{"name": "install", "check": ""}]),
+    )
+    yield from _spec("HST-6", host(files=[file], lines=[{"path": "/etc/a", "line": "b"}]))
+    yield from _warned(
+        host(sysctls={"kernel.panic": 0}, units=[{"name": "kubelet.service", "content": "a", "enabled": False}]),
+        host(files=[{"path": "/etc/containerd/key", "content": "-----BEGIN PRIVATE KEY-----"}]),
+    )
+
+
 def only_lint() -> Iterator[Case]:
     """The problems that an API server words differently, or does not report."""
     yield Case("CLI-9", lambda: _linted({**cr({}), "apiVersion": f"{keys.GROUP}/v2"}))
@@ -388,6 +413,7 @@ GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
     "MaintenancePolicy errors and warnings": maintenance_policies,
     "Health errors and warnings": health,
     "Hook errors and warnings": hooks,
+    "Host package errors and warnings": host_packages,
     "Messages from `lint` only": only_lint,
 }
 

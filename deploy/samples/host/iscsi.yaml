@@ -1,0 +1,22 @@
+# Prepares nodes for iSCSI volumes. With dnf, the package is iscsi-initiator-utils.
+apiVersion: nodewright.nvidia.com/v1alpha1
+kind: NodeWright
+metadata:
+  name: iscsi
+spec:
+  nodeSelectors:
+    matchLabels:
+      example.com/nodewright: enabled
+  interruptionBudget:
+    count: 2
+  packages:
+    iscsi:
+      version: 1.0.0
+      uninstall: {enabled: true}
+      host:
+        osPackages:
+          - name: open-iscsi
+        kernelModules:
+          - name: iscsi_tcp
+        units:
+          - {name: iscsid.service, state: Started}

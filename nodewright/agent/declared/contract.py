@@ -1,0 +1,27 @@
+"""How a Job hands a host package to the agent (HST-1). The operator and the agent share these names."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Final
+
+FEATURE: Final = "host-packages/v1"
+"""`nodewright-agent --supports FEATURE` exits with 0 if the agent knows this contract."""
+VARIABLE: Final = "NODEWRIGHT_HOST_PACKAGE"
+"""The environment variable with the `Assignment` as JSON."""
+
+
+@dataclass(frozen=True)
+class Assignment:
+    """What the agent needs besides the declaration."""
+
+    owner: str
+    version: str
+    declaration: str
+    """The declaration's path in the container."""
+    sources: str = ""
+    """The directory with the contents for `contentFrom`, each named by the digest of its reference."""
+    interrupt: str = ""
+    """The type of the interrupt that follows the stage, if any."""
+    peers: dict[str, str] = field(default_factory=dict)
+    secret_variables: list[str] = field(default_factory=list)

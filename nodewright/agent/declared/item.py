@@ -1,0 +1,131 @@
+"""The interface of everything that a host package can manage (HST-3)."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from nodewright.agent.errors import AgentError
+
+if TYPE_CHECKING:
+    from nodewright.agent.declared.machine import Machine
+
+
+@dataclass(frozen=True)
+class Difference:
+    """How an item differs on the host. It never contains the content of a file (HST-8)."""
+
+    item: str
+    before: str
+    after: str
+    needs_interrupt: bool = False
+    """Whether the change may take effect only with the package's interrupt."""
+    awaits: str = ""
+    """What can still remove the difference after `apply`: `reboot`, any `interrupt`, or nothing."""
+
+    def __str__(self) -> str:
+        return f"{self.item}: {self.before} -> {self.after}"
+
+
+class NotYetError(AgentError):
+    """The host lacks something that an earlier item may provide. `where` is a part of the path that would change."""
+
+    def __init__(self, message: str, where: str) -> None:
+        super().__init__(message)
+        self.where = where
+
+
+@dataclass
+class Record:
+    """What the host remembers about an item."""
+
+    item: Item
+    owners: dict[str, int] = field(default_factory=dict)
+    """The packages that want the item, each with the item's position in its declaration."""
+    original: Any = None
+    """The result of `Item.read` before the first write. None if the item was never written."""
+    notes: dict[str, Any] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Item(ABC):
+    """One thing on a host with its wanted state. A declared sysctl, for example, is a live value and a file.
+
+    The fields are stored on hosts as JSON, so a new field needs a default. `apply` and `restore` can be killed at any
+    point, and must be safe to repeat.
+    """
+
+    TYPE: ClassVar[str]
+    LIVE: ClassVar[bool] = True
+    """Whether the item needs the running system, and not only its files."""
+    ALWAYS_SAVED: ClassVar[bool] = False
+    """Whether the original is saved even if the item is already right."""
+    AFTER_INTERRUPT: ClassVar[bool] = False
+    """Whether the item is applied again after the interrupt."""
+
+    label: str = field(compare=False)
+    """The entry of the declaration, such as `sysctls[vm.swappiness]`."""
+    target: str
+
+    @property
+    def key(self) -> str:
+        """Identifies the item's record. An edit that keeps the key keeps the original."""
+        return f"{self.TYPE} {self.target}"
+
+    @property
+    def scope(self) -> str:
+        """Only items with the same scope can conflict."""
+        return self.key
+
+    def conflicts(self, other: Item) -> bool:
+        """Whether a host cannot have both items. They have the same scope."""
+        return self != other
+
+    def provides(self, where: str) -> bool:
+        """Whether applying the item may resolve a `NotYetError`."""
+        return False
+
+    def on(self, machine: Machine) -> Item:
+        """Return the item with the host's symbolic links resolved."""
+        return self
+
+    def skipped(self, machine: Machine) -> str:
+        """Return why the item cannot be handled in this run, or "" if it can (HST-10)."""
+        return "needs the running system" if self.LIVE and not machine.live else ""
+
+    def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
+        """Raise AgentError if the host will not support the item once `leaving` is restored (HST-5)."""
+        return
+
+    def tidy(self, machine: Machine) -> None:
+        """Remove what a killed write left behind."""
+        return
+
+    @abstractmethod
+    def read(self, machine: Machine) -> Any:
+        """Return the current state as JSON data other than None, for `restore`."""
+
+    @abstractmethod
+    def compare(self, machine: Machine, record: Record) -> Difference | None:
+        """Return how the host differs. Writes nothing."""
+
+    @abstractmethod
+    def apply(self, machine: Machine, record: Record) -> None:
+        """Change the host."""
+
+    @abstractmethod
+    def restore(self, machine: Machine, record: Record) -> None:
+        """Bring back `record.original`."""
+
+    def removal(self, record: Record) -> Difference | None:
+        """Describe what `restore` would do."""
+        return Difference(self.label, "as declared", "the original", needs_interrupt=True)
+
+
+def digest(value: object) -> str:
+    """Return a short digest of JSON data."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:16]

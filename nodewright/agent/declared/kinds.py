@@ -1,0 +1,68 @@
+"""The kinds of a declaration, in their order of application. Nothing here touches a host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Callable, Final
+
+from nodewright.agent.declared import (
+    files,
+    kernel_arguments,
+    kernel_modules,
+    lines,
+    os_packages,
+    scripts,
+    sysctls,
+    sysfs,
+    units,
+)
+from nodewright.agent.declared.item import Item
+
+KINDS: Final[Mapping[str, Callable[[Any], Iterable[Item]]]] = {
+    "osPackages": os_packages.items,
+    "files": files.items,
+    "lines": lines.items,
+    "kernelModules": kernel_modules.items,
+    "sysctls": sysctls.items,
+    "sysfs": sysfs.items,
+    "kernelArguments": kernel_arguments.items,
+    "units": units.items,
+    "scripts": scripts.items,
+}
+
+_STORED: Final[tuple[type[Item], ...]] = (
+    os_packages.OsPackage,
+    files.File,
+    lines.Layout,
+    lines.Line,
+    kernel_modules.Module,
+    kernel_modules.Parameter,
+    sysctls.Sysctl,
+    sysfs.Attribute,
+    kernel_arguments.GrubArguments,
+    kernel_arguments.GrubbyArguments,
+    units.UnitFile,
+    units.Enablement,
+    units.Activity,
+    scripts.Script,
+)
+TYPES: Final = {each.TYPE: each for each in _STORED}
+"""The classes of items, by their names in the ledger."""
+
+
+def items_of(declaration: Mapping[str, Any]) -> list[Item]:
+    """Return the items of a valid declaration, in their order of application."""
+    return [item for kind, items in KINDS.items() if kind in declaration for item in items(declaration[kind])]
+
+
+def sources_of(declaration: Mapping[str, Any]) -> list[str]:
+    """Return the declaration's `contentFrom` references, each as `Kind/name/key`."""
+    return sorted({files.source_of(each) for each in declaration.get("files", ())} - {""})
+
+
+def conflicts(ours: Iterable[Item], theirs: Iterable[Item]) -> Iterator[tuple[Item, Item]]:
+    """Yield the pairs of items that one host cannot have together (HST-6)."""
+    by_scope: dict[str, list[Item]] = {}
+    for other in theirs:
+        by_scope.setdefault(other.scope, []).append(other)
+    return ((item, other) for item in ours for other in by_scope.get(item.scope, ()) if item.conflicts(other))

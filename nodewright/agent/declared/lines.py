@@ -1,0 +1,190 @@
+"""The kind `lines`: edits one line of a file that others own, and leaves their other changes in place."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from nodewright.agent.declared import entries
+from nodewright.agent.declared.entries import Entry
+from nodewright.agent.declared.files import File, is_replaced, normalized
+from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
+
+
+def items(declared: Sequence[Mapping[str, Any]]) -> Iterator[Item]:
+    """Yield the items of `lines`."""
+    for each in declared:
+        label, path = f"lines[{each['path']}]", normalized(each["path"])
+        yield Layout(label, path)
+        yield Line(label, path, each.get("line"), each.get("match"), present=each.get("state") != "Absent")
+
+
+@dataclass(frozen=True)
+class _InFile(Item):
+    LIVE = False
+
+    @property
+    def scope(self) -> str:
+        return f"{File.TYPE} {self.target}"
+
+    def conflicts(self, other: Item) -> bool:
+        return isinstance(other, File)
+
+    def on(self, machine: Machine) -> Item:
+        return replace(self, target=machine.name(machine.path(self.target)))
+
+    def tidy(self, machine: Machine) -> None:
+        entries.tidy(machine, self.target)
+
+
+@dataclass(frozen=True)
+class Layout(_InFile):
+    """Restores a file's exact order of lines and its last newline, once all its edited lines are back."""
+
+    TYPE = "layout"
+    ALWAYS_SAVED = True
+
+    def read(self, machine: Machine) -> Any:
+        return entries.save(machine, self.key, self.target)
+
+    def compare(self, machine: Machine, record: Record) -> Difference | None:
+        return None
+
+    def apply(self, machine: Machine, record: Record) -> None:
+        """Do nothing: the lines change the file."""
+
+    def restore(self, machine: Machine, record: Record) -> None:
+        current, original = entries.read(machine, self.target), entries.saved(machine, self.key, record.original)
+        if (
+            current.content
+            and current.content != original.content
+            and sorted(_lines(current)) == sorted(_lines(original))
+        ):
+            entries.write(machine, self.target, replace(current, content=original.content))
+
+    def removal(self, record: Record) -> Difference | None:
+        return None
+
+
+@dataclass(frozen=True)
+class Line(_InFile):
+    """A line that a file has or lacks. The host's own lines are never shown, because they may be secret."""
+
+    TYPE = "line"
+
+    line: str | None
+    match: str | None
+    present: bool
+    on_host: bool = field(default=False, compare=False)
+    """Whether `match` may be evaluated. In the operator, a slow expression would hold up every rollout."""
+
+    @property
+    def key(self) -> str:
+        return f"{self.TYPE} {self.target} {digest([self.line, self.match, self.present])}"
+
+    def conflicts(self, other: Item) -> bool:
+        if not isinstance(other, Line) or self == other:
+            return isinstance(other, File)
+        same_match = self.match is not None and self.match == other.match
+        if same_match or (self.line is not None and self.line == other.line):
+            return True
+        return self.on_host and (self._selects(other.line) or other._selects(self.line))
+
+    def on(self, machine: Machine) -> Item:
+        return _InFile.on(replace(self, on_host=True), machine)
+
+    def provides(self, where: str) -> bool:
+        return where in self.target
+
+    def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
+        if is_replaced(self.target, leaving):
+            return
+        lines = _lines(self._file(machine))
+        for each in leaving:
+            if isinstance(each.item, Line) and each.item.target == self.target:
+                lines = each.item._reverted(lines, each.original)
+        if self._edited(lines) != lines:
+            entries.check_writable(machine, self.target)
+
+    def read(self, machine: Machine) -> Any:
+        lines = _lines(self._file(machine))
+        old = [{"index": at, "line": lines[at], "after": lines[at - 1] if at else None} for at in self._hits(lines)]
+        return {"old": old, "copies": len(self._copies(lines))}
+
+    def compare(self, machine: Machine, record: Record) -> Difference | None:
+        lines = _lines(self._file(machine))
+        if self._edited(lines) == lines:
+            return None
+        before = "a matching line" if self._hits(lines) else "no such line"
+        return Difference(self.label, before, str(self.line) if self.present else "absent", needs_interrupt=True)
+
+    def apply(self, machine: Machine, record: Record) -> None:
+        entry = self._file(machine)
+        self._write(machine, record, entry, self._edited(_lines(entry)))
+
+    def restore(self, machine: Machine, record: Record) -> None:
+        entry = entries.read(machine, self.target)
+        if entry.content is not None:
+            self._write(machine, record, entry, self._reverted(_lines(entry), record.original))
+
+    def _file(self, machine: Machine) -> Entry:
+        entry = entries.read(machine, self.target)
+        if entry.content is None and self.present:
+            raise NotYetError("the file does not exist; to create a file, list it under files", self.target)
+        return entry
+
+    def _selects(self, line: str | None) -> bool:
+        return line is not None and (line.removesuffix("\r") == self.line or self._matches(line))
+
+    def _matches(self, line: str) -> bool:
+        return self.match is not None and re.search(self.match, line.removesuffix("\r")) is not None
+
+    def _copies(self, lines: list[str]) -> list[int]:
+        return [at for at, line in enumerate(lines) if line.removesuffix("\r") == self.line]
+
+    def _hits(self, lines: list[str]) -> list[int]:
+        found = [at for at, line in enumerate(lines) if self._matches(line)]
+        if len(found) > 1:
+            numbers = ", ".join(str(at + 1) for at in found[:5])
+            raise AgentError(f"{self.match} matches {len(found)} lines ({numbers}); make match more specific")
+        return (found or self._copies(lines)) if self.present else sorted({*found, *self._copies(lines)})
+
+    def _edited(self, lines: list[str]) -> list[str]:
+        hits = self._hits(lines)
+        if not self.present:
+            return [line for at, line in enumerate(lines) if at not in hits]
+        at = hits[0] if hits else len(lines)
+        ending = "\r" if lines and lines[at if hits else 0].endswith("\r") else ""
+        return [*lines[:at], f"{self.line}{ending}", *lines[at + 1 :]]
+
+    def _reverted(self, lines: list[str], original: Mapping[str, Any]) -> list[str]:
+        old, result = original["old"], list(lines)
+        if not self.present:
+            for each in () if any(map(self._selects, lines)) else old:
+                at = result.index(each["after"]) + 1 if result.count(each["after"]) == 1 else each["index"]
+                result.insert(at, each["line"])
+            return result
+        ours = self._copies(lines)
+        if len(ours) <= original["copies"]:  # already restored, or changed by others
+            ours = [at for at, line in enumerate(lines) if self._matches(line)]
+        if ours:
+            at = min(ours, key=lambda each: abs(each - (old[0]["index"] if old else len(lines))))
+            result[at : at + 1] = [each["line"] for each in old]
+        return result
+
+    def _write(self, machine: Machine, record: Record, entry: Entry, lines: list[str]) -> None:
+        if lines == _lines(entry):
+            return
+        known = {self.line, f"{self.line}\r", *(each["line"] for each in record.original["old"])}
+        if set(_lines(entry)) - set(lines) - known:
+            entries.back_up(machine, self.target, entry)
+        content = "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
+        entries.write(machine, self.target, replace(entry, content=content))
+
+
+def _lines(entry: Entry) -> list[str]:
+    return entry.content.decode("utf-8", "surrogateescape").removesuffix("\n").split("\n") if entry.content else []

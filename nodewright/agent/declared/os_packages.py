@@ -1,0 +1,154 @@
+"""The kind `osPackages`, by apt or dnf. There is no undo, because old versions leave the mirrors (HST-4)."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from nodewright.agent.declared.item import Difference, Item, Record
+from nodewright.agent.declared.machine import Machine, Result
+from nodewright.agent.errors import AgentError
+
+_LOCK_SECONDS: Final = 300
+_RETRY_SECONDS: Final = 5
+_UNATTENDED: Final = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND": "1"}
+_APT: Final = (
+    "apt-get",
+    "-qy",
+    "-oAPT::Cmd::Pattern-Only=true",  # otherwise an unknown name is tried as a regular expression
+    "-oDPkg::Options::=--force-confdef",
+    "-oDPkg::Options::=--force-confold",
+)
+
+
+def items(declared: Sequence[Mapping[str, str]]) -> Iterator[Item]:
+    """Yield the items of `osPackages`. Removals come first, because they can make room for a replacement."""
+    for present in (False, True):
+        chosen = [each for each in declared if (each.get("state") != "Absent") == present]
+        versions = {each["name"]: each.get("version", "") for each in chosen}
+        for name, version in versions.items():
+            yield OsPackage(f"osPackages[{name}]", name, version, present, versions)
+
+
+@dataclass(frozen=True)
+class OsPackage(Item):
+    """A package of the operating system."""
+
+    TYPE = "os package"
+
+    version: str
+    present: bool
+    together: dict[str, str] = field(compare=False)
+    """The packages of the same transaction, with their versions. Pinned versions often depend on each other."""
+
+    def provides(self, where: str) -> bool:
+        return True
+
+    def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
+        _manager(machine)
+
+    def read(self, machine: Machine) -> Any:
+        return _manager(machine).versions(self.target)
+
+    def compare(self, machine: Machine, record: Record) -> Difference | None:
+        versions = self.read(machine)
+        if (self.version in versions if self.version else bool(versions)) == self.present:
+            return None
+        after = (self.version or "installed") if self.present else "absent"
+        return Difference(self.label, versions[0] if versions else "absent", after, needs_interrupt=True)
+
+    def apply(self, machine: Machine, record: Record) -> None:
+        differing = {
+            name: version
+            for name, version in self.together.items()
+            if version or replace(self, target=name, version="").compare(machine, record)
+        }
+        if self.present:
+            _manager(machine).install(differing)
+        else:
+            _manager(machine).remove(list(differing))
+        machine.flush()
+
+    def restore(self, machine: Machine, record: Record) -> None:
+        """Leave the package as it is."""
+
+    def removal(self, record: Record) -> Difference | None:
+        return None
+
+
+@dataclass(frozen=True)
+class _Apt:
+    machine: Machine
+
+    def versions(self, name: str) -> list[str]:
+        shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status} ${Version}\\n", "--", name).out
+        return re.findall(r"^installed (\S+)", shown, re.MULTILINE)
+
+    def install(self, versions: Mapping[str, str]) -> None:
+        self._recover()
+        _transact(self.machine, *_APT, "update", check=False)  # one broken source need not stop the others
+        names = [f"{name}={version}" if version else name for name, version in versions.items()]
+        options = ("--no-install-recommends", "--no-remove", "--allow-downgrades")
+        _transact(self.machine, *_APT, "install", *options, "--", *names)
+
+    def remove(self, names: Sequence[str]) -> None:
+        self._recover()
+        planned = self.machine.run(*_APT, "--simulate", "remove", "--", *names)
+        removed = set(re.findall(r"^Remv ([^\s:]+)", planned, re.MULTILINE))
+        if others := sorted(removed - {name.partition(":")[0] for name in names}):
+            raise AgentError(f"apt would also remove {', '.join(others)}; to allow that, list them as Absent")
+        _transact(self.machine, *_APT, "remove", "--", *names)
+
+    def _recover(self) -> None:
+        """Finish what a power cut interrupted."""
+        if any(self.machine.path("/var/lib/dpkg/updates").glob("[0-9]*")):
+            _transact(self.machine, "dpkg", "--force-confdef", "--force-confold", "--configure", "-a", check=False)
+
+
+@dataclass(frozen=True)
+class _Dnf:
+    machine: Machine
+
+    def versions(self, name: str) -> list[str]:
+        """Return each installed version in all its spellings."""
+        forms = "%{VERSION}-%{RELEASE} %{VERSION} %{EPOCHNUM}:%{VERSION}-%{RELEASE} %{EPOCHNUM}:%{VERSION} "
+        result = self.machine.ask("rpm", "-q", "--queryformat", forms, "--", name)
+        return result.out.split() if result.code == 0 else []
+
+    def install(self, versions: Mapping[str, str]) -> None:
+        names = [f"{name}-{version}" if version else name for name, version in versions.items()]
+        _transact(self.machine, "dnf", "-y", "--refresh", "--setopt=install_weak_deps=False", "install", *names)
+
+    def remove(self, names: Sequence[str]) -> None:
+        self.machine.run("rpm", "-e", "--test", "--allmatches", "--", *names)  # dnf would remove the dependents too
+        _transact(self.machine, "dnf", "-y", "--setopt=clean_requirements_on_remove=False", "remove", *names)
+
+
+def _manager(machine: Machine) -> _Apt | _Dnf:
+    if machine.has("apt-get"):
+        return _Apt(machine)
+    if machine.has("dnf"):
+        return _Dnf(machine)
+    raise AgentError("the host has neither apt-get nor dnf; install the package with a script")
+
+
+def _transact(machine: Machine, *command: str, check: bool = True) -> None:
+    """Run a package manager outside the pod's cgroup, so that neither its limits nor its end break a transaction."""
+    scope = ("systemd-run", "--scope", "--quiet", "--collect", "--") if machine.runs_systemd else ()
+    deadline = time.monotonic() + _LOCK_SECONDS
+    while True:
+        result = replace(machine.ask(*scope, *command, environment=_UNATTENDED), program=command[0])
+        machine.output.say(machine.redacted(result.out + result.err))
+        if not _is_locked(result) or time.monotonic() > deadline:
+            break
+        machine.output.say("waiting for another process to release the package manager's lock")
+        time.sleep(_RETRY_SECONDS)
+    if check and result.code != 0:
+        raise result.error()
+
+
+def _is_locked(result: Result) -> bool:
+    return result.code != 0 and re.search("Could not get lock|locked by another process", result.err) is not None

@@ -1,0 +1,241 @@
+"""Compares, applies and restores the items of one host package (HST-3 to HST-6)."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Callable
+
+from nodewright.agent import mounts
+from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
+from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
+from nodewright.agent.declared.ledger import Ledger
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
+from nodewright.agent.host import Host
+from nodewright.agent.lock import alone
+from nodewright.agent.output import Output
+
+
+@dataclass
+class Comparison:
+    """What `apply` would change, or has changed."""
+
+    differences: list[Difference] = field(default_factory=list)
+    skipped: dict[str, str] = field(default_factory=dict)
+    """The reason for each item that was not, or not fully, handled."""
+
+
+@contextlib.contextmanager
+def locked(host: Host, output: Output) -> Iterator[Ledger]:
+    """Yield the ledger for writing. Host packages take turns, because they share it and the package manager."""
+    umask = os.umask(0o022)
+    try:
+        with alone(host.root, output):
+            yield Ledger(host, TYPES)
+    finally:
+        os.umask(umask)
+
+
+@dataclass(frozen=True)
+class HostPackage:
+    """A declaration on a host. Applying an empty declaration is the undo."""
+
+    machine: Machine
+    owner: str
+    """The package, as `NodeWright/package`."""
+    declaration: Mapping[str, Any]
+    peers: Mapping[str, str]
+    """The other packages that select the host; `NodeWright/*` stands for all packages of a NodeWright.
+
+    The value is the digest of the package's current declaration if that is known to agree with this one, or "".
+    """
+    stopping: Callable[[], bool] = lambda: False
+
+    def compare(self) -> Comparison:
+        """Return what `apply` would change. Writes nothing. Raises AgentError if `apply` would reject the host."""
+        result, items = Comparison(), self._items()
+        leaving = self._leaving(items)
+        self._check(items, leaving)
+        for record in filter(self._is_restored, leaving):
+            if not self._stays(record, result) and (removal := record.item.removal(record)):
+                result.differences.append(removal)
+        for item in items:
+            if not self._skips(item, result) and (difference := self._preview(item)):
+                result.differences.append(difference)
+        return result
+
+    def apply(self) -> Comparison:
+        """Restore the items that the declaration no longer has, then apply those that differ."""
+        result, items, ledger = Comparison(), self._items(), self.machine.ledger
+        leaving = self._leaving(items)
+        self._check(items, leaving)
+        for record in ledger.records.values():
+            record.item.tidy(self.machine)
+        for record in leaving:
+            self._release(record, result)
+        items = self._items()  # a restored link can lead elsewhere
+        for record in self._leaving(items):
+            self._release(record, result)
+        ledger.declarations[self.owner] = digest(self.declaration)
+        for position, item in enumerate(items):
+            if self.owner in (owners := self.machine.record(item).owners):
+                owners[self.owner] = position
+        for position, item in enumerate(items):
+            self._converge(item, position, result)
+        self.machine.refresh()
+        ledger.close()
+        return result
+
+    def verify(self, interrupt: str) -> None:
+        """Raise AgentError for each difference that the coming interrupt cannot remove."""
+        problems = []
+        for each in self.compare().differences:
+            if interrupt and each.awaits in (interrupt, "interrupt"):
+                self.machine.output.say(f"{each} (after the interrupt)")
+            else:
+                advice = " (if no reboot is declared, add that interrupt and raise the version)" * (
+                    each.awaits == "reboot"
+                )
+                problems.append(f"{each.item}: is {each.before}, expected {each.after}{advice}")
+        if problems:
+            raise AgentError("; ".join(problems))
+
+    def resume(self) -> None:
+        """Apply the items that the interrupt may have undone."""
+        for position, item in enumerate(self._items()):
+            if item.AFTER_INTERRUPT:
+                self._converge(item, position, Comparison())
+        self.machine.ledger.close()
+
+    def _items(self) -> list[Item]:
+        found = [item.on(self.machine) for item in items_of(self.declaration)]
+        for item, other in conflicts(found, found):
+            raise AgentError(f"{item.label}: overlaps with {other.label} on this host; keep one of them")
+        return list({item.key: item for item in found}.values())
+
+    def _leaving(self, items: Sequence[Item]) -> list[Record]:
+        """Return the records to give up, last first: the package's removed items, and abandoned ones in its way."""
+        records, wanted = self.machine.ledger.records, {item.key for item in items}
+        leaving = {key: each for key, each in records.items() if self.owner in each.owners and key not in wanted}
+        for item, other in conflicts(items, [each.item for each in records.values()]):
+            record = records[other.key]
+            for owner in filter(self._insists, self._others(record)):
+                name, _, package = owner.partition("/")
+                raise AgentError(
+                    f"{item.label}: is owned by package {package} of NodeWright {name}, which wants another value; "
+                    "declare the same in both, or remove it from one"
+                )
+            if other.key not in wanted:
+                leaving[other.key] = Record(
+                    other, {self.owner: max(record.owners.values())}, record.original, record.notes
+                )
+        return sorted(leaving.values(), key=lambda each: -each.owners[self.owner])
+
+    def _others(self, record: Record) -> list[str]:
+        """Return the record's other owners that still select the host."""
+        return [
+            owner
+            for owner in record.owners
+            if owner != self.owner and (owner in self.peers or f"{owner.partition('/')[0]}/*" in self.peers)
+        ]
+
+    def _insists(self, owner: str) -> bool:
+        """Whether an owner still wants what it applied. If not, two packages could never edit a shared item."""
+        return self.peers.get(owner, "") in ("", self.machine.ledger.declarations.get(owner))
+
+    def _is_restored(self, record: Record) -> bool:
+        return record.original is not None and not self._others(record)
+
+    def _check(self, items: Sequence[Item], leaving: Sequence[Record]) -> None:
+        """Check every item before the first write (HST-5)."""
+        restored = [each for each in leaving if self._is_restored(each)]
+        for position, item in enumerate(items):
+            if item.skipped(self.machine):
+                continue
+            with self._naming(item):
+                try:
+                    item.check(self.machine, restored)
+                except NotYetError as error:
+                    earlier = [each for each in items[:position] if each.provides(error.where)]
+                    if not any(each.item.provides(error.where) and not each.item.LIVE for each in restored) and not any(
+                        not each.skipped(self.machine) and self._preview(each) for each in earlier
+                    ):
+                        raise
+
+    def _preview(self, item: Item) -> Difference | None:
+        """Compare an item that has passed `_check`, although earlier items are not applied yet."""
+        with self._naming(item):
+            try:
+                return item.compare(self.machine, self.machine.record(item))
+            except AgentError:
+                if item.LIVE:
+                    raise
+                return Difference(item.label, "waiting for an earlier item", "as declared", needs_interrupt=True)
+
+    def _release(self, record: Record, result: Comparison) -> None:
+        if self._others(record):
+            del record.owners[self.owner]
+            return
+        if record.original is not None:
+            if self._stays(record, result):
+                return
+            with self._naming(record.item):
+                self._report(record.item.removal(record), result)
+                record.item.restore(self.machine, record)
+        self.machine.ledger.forget(record.item.key)
+
+    def _converge(self, item: Item, position: int, result: Comparison) -> None:
+        if self._skips(item, result):
+            return
+        machine, record = self.machine, self.machine.record(item)
+        with self._naming(item):
+            difference = item.compare(machine, record)
+            if difference:
+                item.check(machine, ())
+            if record.original is None and (difference or item.ALWAYS_SAVED):
+                record.original = item.read(machine)
+            if item.conflicts(record.item):
+                record.owners.clear()
+            record.item = item
+            record.owners[self.owner] = position
+            machine.ledger.records[item.key] = record
+            if difference:
+                machine.ledger.save()
+                self._report(difference, result)
+                item.apply(machine, record)
+                machine.ledger.save()
+
+    def _skips(self, item: Item, result: Comparison) -> bool:
+        if reason := item.skipped(self.machine):
+            result.skipped[item.label] = reason
+        return bool(reason)
+
+    def _stays(self, record: Record, result: Comparison) -> bool:
+        """Whether only the running system can restore the record."""
+        return record.item.LIVE and not self.machine.live and self._skips(record.item, result)
+
+    def _report(self, difference: Difference | None, result: Comparison) -> None:
+        if difference is not None:
+            result.differences.append(difference)
+            self.machine.output.say(str(difference))
+
+    @contextlib.contextmanager
+    def _naming(self, item: Item) -> Iterator[None]:
+        """Work on an item, and put its name in front of any error (HST-9)."""
+        if self.stopping():
+            raise AgentError(f"{item.label}: not started because the agent is shutting down")
+        try:
+            yield
+        except AgentError as error:
+            raise AgentError(f"{item.label}: {self.machine.redacted(str(error))}") from error
+        except OSError as error:
+            if error.errno == errno.EROFS and error.filename:
+                problem = f"{mounts.read_only(error, self.machine.host.root)}; choose a writable path"
+            else:
+                problem = f"{self.machine.name(Path(error.filename or item.target))}: {error.strerror}"
+            raise AgentError(f"{item.label}: {problem}") from error

@@ -1,0 +1,97 @@
+"""Runs one mode of a host package in its Job (HST-2, HST-9)."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Mapping
+from dataclasses import fields
+from pathlib import Path
+from typing import Any, Final
+
+from nodewright.agent import durable
+from nodewright.agent.arguments import Invocation
+from nodewright.agent.declared.contract import VARIABLE, Assignment
+from nodewright.agent.declared.files import SECRET
+from nodewright.agent.declared.item import digest
+from nodewright.agent.declared.kinds import KINDS, sources_of
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.package import HostPackage, locked
+from nodewright.agent.declared.scripts import Script
+from nodewright.agent.errors import AgentError
+from nodewright.agent.host import Host
+from nodewright.agent.interrupts import begin_anew
+from nodewright.agent.output import Output
+from nodewright.agent.settings import Settings
+from nodewright.agent.shutdown import Shutdown
+
+TERMINATION_LOG: Final = Path("/dev/termination-log")
+_LONGEST_MESSAGE: Final = 1000
+
+
+def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdown) -> bool:
+    """Run the mode and return whether it succeeded. The operator shows the error from the termination message."""
+    settings, host = Settings.from_environment(environment), Host(invocation.root_mount)
+    given = json.loads(environment[VARIABLE])
+    assignment = Assignment(**{each.name: given[each.name] for each in fields(Assignment) if each.name in given})
+    output = Output.of_package(host, settings, assignment.owner.partition("/")[2], assignment.version)
+    with output.log_of(invocation.mode):
+        try:
+            _prepare_interrupt(invocation, host, settings)
+            declaration = _declaration(invocation, assignment)
+            if declaration is not None:
+                sources = _sources(assignment, declaration)
+                secrets = [environment.get(name, "") for name in assignment.secret_variables]
+                secrets += [v.decode("utf-8", "replace") for k, v in sources.items() if v and k.startswith(SECRET)]
+                if invocation.stage != "config":
+                    sources = {}  # a source may have changed since the file was written
+                with locked(host, output) as ledger:
+                    machine = Machine(host, ledger, output, True, environment, sources, secrets)
+                    package = HostPackage(
+                        machine, assignment.owner, declaration, assignment.peers, lambda: shutdown.requested
+                    )
+                    _run_mode(invocation, package, assignment.interrupt, force=settings.always_run)
+        except (AgentError, OSError) as error:
+            output.warn(str(error))
+            with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
+                file.write(str(error)[:_LONGEST_MESSAGE].encode("utf-8", "replace"))
+            return False
+        output.say(f"{invocation.mode}: done")
+    return True
+
+
+def _prepare_interrupt(invocation: Invocation, host: Host, settings: Settings) -> None:
+    """Leave what an image package's stage leaves, so that the next interrupt is performed (AGT-5)."""
+    if invocation.mode in ("config", "uninstall"):
+        durable.make_directory(host.path(invocation.copy_dir))
+        if settings.resource_id:
+            begin_anew(host, settings.root_dir, settings.resource_id)
+
+
+def _declaration(invocation: Invocation, assignment: Assignment) -> dict[str, Any] | None:
+    """Return the state that the stage wants, or None if it has nothing to do."""
+    if invocation.stage == "uninstall":
+        return {}
+    if invocation.stage in ("apply", "upgrade") or not assignment.declaration:
+        return None
+    declaration: dict[str, Any] = json.loads(Path(assignment.declaration).read_bytes())
+    if unknown := sorted(declaration.keys() - KINDS.keys()):
+        raise AgentError(f"the agent image does not support host.{unknown[0]}; use the agent of the operator's release")
+    return declaration
+
+
+def _sources(assignment: Assignment, declaration: Mapping[str, Any]) -> dict[str, bytes | None]:
+    paths = {source: Path(assignment.sources, digest(source)) for source in sources_of(declaration)}
+    return {source: path.read_bytes() if path.is_file() else None for source, path in paths.items()}
+
+
+def _run_mode(invocation: Invocation, package: HostPackage, interrupt: str, *, force: bool) -> None:
+    if invocation.is_check:
+        package.verify(interrupt)
+    elif invocation.stage == "post-interrupt":
+        package.resume()
+    else:
+        for record in package.machine.ledger.records.values() if force else ():
+            if isinstance(record.item, Script) and package.owner in record.owners:
+                record.notes.clear()
+        package.apply()

@@ -1,0 +1,51 @@
+"""The kind `sysctls`. Only the declared keys are written: reloading all files would undo what a CNI has set."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from nodewright.agent.declared.files import HEADER, File
+from nodewright.agent.declared.item import Item
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.values import Value, current
+
+_SWAPPED: Final = str.maketrans("./", "/.")
+_FIRST: Final = ("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding", "net/ipv6/conf/all/forwarding")
+"""Changing one of these resets other keys."""
+_PAIRS: Final = (
+    ("dirty_bytes", "dirty_ratio"),
+    ("dirty_background_bytes", "dirty_background_ratio"),
+    ("overcommit_kbytes", "overcommit_ratio"),
+)
+_COUNTERPARTS: Final = {f"/proc/sys/vm/{a}": f"/proc/sys/vm/{b}" for pair in _PAIRS for a, b in (pair, pair[::-1])}
+"""Setting one key of a pair sets the other to 0."""
+
+
+def items(declared: Mapping[str, str]) -> Iterator[Item]:
+    """Yield the items of `sysctls`. The live value comes first, so a rejected value is never stored for the boot."""
+    for key in sorted(declared, key=lambda each: (path_of(each) not in _FIRST, path_of(each))):
+        label, path, value = f"sysctls[{key}]", path_of(key), declared[key]
+        dotted = path.translate(_SWAPPED)
+        # The last file wins, and `zz` sorts after 99-sysctl.conf.
+        name = f"zz-nodewright-{'0-' if path in _FIRST else ''}{dotted.replace('/', '%')}.conf"
+        yield Sysctl(label, f"/proc/sys/{path}", value)
+        yield File(label, f"/etc/sysctl.d/{name}", f"{HEADER}{dotted} = {value}\n", for_boot=True)
+
+
+def path_of(key: str) -> str:
+    """Return a key's path below /proc/sys. As in sysctl.d(5), the first `.` or `/` is the separator."""
+    return key.translate(_SWAPPED) if "." in key.partition("/")[0] else key
+
+
+@dataclass(frozen=True)
+class Sysctl(Value):
+    """The live value of a sysctl."""
+
+    TYPE = "sysctl"
+
+    def read(self, machine: Machine) -> Any:
+        unused = self.target in _COUNTERPARTS and current(machine, self.target) == "0"
+        path = _COUNTERPARTS[self.target] if unused else self.target
+        return {path: current(machine, path)}

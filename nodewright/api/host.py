@@ -1,0 +1,192 @@
+"""The `host` field of a package: the declared state of a host (HST).
+
+The other `host_*` modules share rules with the agent's code. The operator imports them only for a host package.
+"""
+
+import json
+from enum import StrEnum
+from functools import cached_property
+from typing import Any, Final
+
+from pydantic import Field
+
+from nodewright.api.shape import Model
+
+DECLARATION_FILE: Final = "nodewright-host.json"
+"""The key of the declaration in the package's ConfigMap."""
+MODE_PATTERN: Final = "^0?[0-7]{3,4}$"
+_REQUIRED: Final[dict[str, Any]] = {"required": True, "minLength": 1}
+_PATH: Final[dict[str, Any]] = {"required": True, "pattern": "^/"}
+
+
+class Presence(StrEnum):
+    """Whether a package, file or line must exist."""
+
+    PRESENT = "Present"
+    ABSENT = "Absent"
+
+
+class ModuleState(StrEnum):
+    """The state of a kernel module."""
+
+    LOADED = "Loaded"
+    BLOCKED = "Blocked"
+
+
+class UnitState(StrEnum):
+    """The state of a systemd unit."""
+
+    STARTED = "Started"
+    STOPPED = "Stopped"
+    MASKED = "Masked"
+
+
+class OsPackage(Model):
+    """A package of the operating system."""
+
+    name: str = Field(default="", description="Name of the package.", json_schema_extra=_REQUIRED)
+    version: str | None = Field(default=None, description="Exact version. If unset, any installed version is kept.")
+    state: Presence = Field(default=Presence.PRESENT, description="Whether the package is installed or removed.")
+
+
+class KeyReference(Model):
+    """A key of a Secret or ConfigMap."""
+
+    name: str = Field(default="", description="Name of the object.", json_schema_extra=_REQUIRED)
+    key: str = Field(default="", description="The key to select.", json_schema_extra=_REQUIRED)
+
+
+class ContentSource(Model):
+    """Where a file's content comes from."""
+
+    secret_key_ref: KeyReference | None = Field(
+        default=None, description="A key of a Secret in the operator's namespace."
+    )
+    config_map_key_ref: KeyReference | None = Field(
+        default=None, description="A key of a ConfigMap in the operator's namespace."
+    )
+
+
+class File(Model):
+    """A whole file."""
+
+    path: str = Field(
+        default="", description="Absolute path. Missing directories are created.", json_schema_extra=_PATH
+    )
+    content: str | None = Field(default=None, description="The file's text. Cannot be used with contentFrom.")
+    content_from: ContentSource | None = Field(
+        default=None, description="Source of the content. A change of the source alone starts no rollout."
+    )
+    mode: str | None = Field(
+        default=None,
+        description='Octal mode in quotes. Defaults to "0600" for a Secret, else to the original\'s mode or "0644".',
+        json_schema_extra={"pattern": MODE_PATTERN},
+    )
+    owner: str | int | None = Field(default=None, description="User name or ID. Defaults to the original's, or root.")
+    group: str | int | None = Field(default=None, description="Group name or ID. Defaults to the original's, or root.")
+    state: Presence = Field(default=Presence.PRESENT, description="Whether the file is written or removed.")
+
+
+class Line(Model):
+    """One line of an existing file."""
+
+    path: str = Field(default="", description="Absolute path of an existing file.", json_schema_extra=_PATH)
+    line: str | None = Field(default=None, description="The whole line. It replaces the matching line, or is appended.")
+    match: str | None = Field(
+        default=None, description="A regular expression in Python's syntax. It may match at most one line."
+    )
+    state: Presence = Field(default=Presence.PRESENT, description="Whether the line is written or removed.")
+
+
+class KernelModule(Model):
+    """A kernel module."""
+
+    name: str = Field(default="", description="Name of the module, not an alias.", json_schema_extra=_REQUIRED)
+    parameters: tuple[str, ...] = Field(
+        default=(), description="Parameters as name=value. If the module is already loaded, some need a reboot."
+    )
+    state: ModuleState = Field(
+        default=ModuleState.LOADED, description="Loaded now and at boot, or unloaded and blocked from loading."
+    )
+
+
+class Dropin(Model):
+    """A drop-in of a systemd unit."""
+
+    name: str = Field(default="", description="File name, ending in .conf.", json_schema_extra=_REQUIRED)
+    content: str = Field(default="", description="The drop-in's text.", json_schema_extra=_REQUIRED)
+
+
+class Unit(Model):
+    """A systemd unit."""
+
+    name: str = Field(default="", description="Full name, such as iscsid.service.", json_schema_extra=_REQUIRED)
+    content: str | None = Field(default=None, description="The unit file. If unset, the host's own is used.")
+    dropins: tuple[Dropin, ...] = Field(default=(), description="Files that override parts of the unit.")
+    enabled: bool | None = Field(
+        default=None, description="Whether the unit starts at boot. If unset, it follows state."
+    )
+    state: UnitState | None = Field(default=None, description="If unset, the unit is neither started nor stopped.")
+
+
+class Script(Model):
+    """A script that runs as root on the host."""
+
+    name: str = Field(default="", description="Name of the script, unique on a host.", json_schema_extra=_REQUIRED)
+    apply: str = Field(
+        default="", description="Makes the change. Without a #! line, /bin/sh -e runs it.", json_schema_extra=_REQUIRED
+    )
+    check: str | None = Field(
+        default=None,
+        description="Exits with 0 if nothing is to do, or 1 if apply must run. If unset, apply runs once per text.",
+    )
+    undo: str | None = Field(default=None, description="Runs when the script is removed or the package is uninstalled.")
+
+
+class Host(Model):
+    """The declared state of a host. The fields are in their order of application."""
+
+    os_packages: tuple[OsPackage, ...] = Field(
+        default=(), description="Packages for apt or dnf. They stay as they are when the item is removed."
+    )
+    files: tuple[File, ...] = Field(default=(), description="Whole files.")
+    lines: tuple[Line, ...] = Field(default=(), description="Single lines of existing files.")
+    kernel_modules: tuple[KernelModule, ...] = Field(default=(), description="Kernel modules to load or block.")
+    sysctls: dict[str, str | int] = Field(
+        default_factory=dict, description="Kernel settings by key, such as vm.swappiness."
+    )
+    sysfs: dict[str, str | int] = Field(
+        default_factory=dict, description="Values by path below /sys. A path may contain * as a wildcard."
+    )
+    kernel_arguments: tuple[str, ...] = Field(
+        default=(), description="Arguments to add to the kernel's command line, in order. Needs a reboot interrupt."
+    )
+    units: tuple[Unit, ...] = Field(
+        default=(), description="systemd units. Only the package's interrupt restarts a running unit."
+    )
+    scripts: tuple[Script, ...] = Field(default=(), description="Scripts, for what the other fields do not cover.")
+
+    @cached_property
+    def declaration(self) -> dict[str, Any]:
+        """The declaration as the agent reads it.
+
+        Any change of this form would run every host package again (HST-1). Defaults are therefore left out, and equal
+        values have one spelling.
+        """
+        fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        declared = {name: value for name, value in fields.items() if value}
+        for name in declared.keys() & {"sysctls", "sysfs"}:
+            declared[name] = {key: " ".join(str(value).split()) for key, value in declared[name].items()}
+        for file in declared.get("files", ()):
+            file |= {name: str(file[name]) for name in ("owner", "group") if name in file}
+            file |= {"mode": file["mode"][-4:].zfill(4)} if "mode" in file else {}
+        for script in declared.get("scripts", ()):
+            script |= {name: text.replace("\r\n", "\n") for name, text in script.items()}
+        return declared
+
+    @cached_property
+    def configuration(self) -> dict[str, str]:
+        """The data of the package's ConfigMap."""
+        return {
+            DECLARATION_FILE: json.dumps(self.declaration, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
+        }

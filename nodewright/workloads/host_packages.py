@@ -1,0 +1,102 @@
+"""The parts in which the Job of a host package differs from that of an image package (HST-1)."""
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict
+from typing import Any, Final
+
+from nodewright.agent.declared import contract
+from nodewright.agent.declared.files import SECRET
+from nodewright.agent.declared.item import Item, digest
+from nodewright.agent.declared.kinds import conflicts, sources_of
+from nodewright.api.host import DECLARATION_FILE, Host
+from nodewright.api.host_conflicts import valid_items
+from nodewright.api.nodewright import Package
+from nodewright.api.shape import parse
+from nodewright.model.node_state import Entry, Stage
+from nodewright.model.objects import Node
+from nodewright.model.snapshot import CR
+from nodewright.workloads.identity import cached_per_object
+
+SOURCES_MOUNT: Final[Mapping[str, Any]] = {"name": "sources", "mountPath": "/nodewright-sources", "readOnly": True}
+
+_PROBE: Final = f"""\
+nodewright-agent --supports {contract.FEATURE} 2>/dev/null && exit
+problem="the agent image $AGENT_IMAGE cannot run host packages"
+problem="$problem; set AGENT_IMAGE or agentImageOverride to the agent of the operator's release"
+echo "$problem" >&2
+[ ! -e /dev/termination-log ] || echo "$problem" >/dev/termination-log
+exit 1
+"""
+
+
+def probe(image: str) -> dict[str, Any]:
+    """Return the command of the first container. It has nothing to copy, and checks the agent instead (HST-9)."""
+    return {"command": ["/bin/sh", "-c", _PROBE], "env": [{"name": "AGENT_IMAGE", "value": image}]}
+
+
+def sources_volume(package: Package, declaration: str, stage: Stage) -> dict[str, Any] | None:
+    """Return the volume for `contentFrom`, if the stage needs one. The operator never reads a Secret (HST-8).
+
+    The sources are optional, so that the agent can name the item whose source is missing.
+    """
+    host = _mounted(package, declaration)
+    if stage in (Stage.APPLY, Stage.UPGRADE) or not _facts(host)[0]:
+        return None
+    sources = []
+    for source in sources_of(host.declaration):
+        kind, name, key = source.split("/")
+        selected = {"name": name, "optional": True, "items": [{"key": key, "path": digest(source)}]}
+        sources.append({"secret" if kind == SECRET else "configMap": selected})
+    return {"name": SOURCES_MOUNT["name"], "projected": {"defaultMode": 0o400, "sources": sources}} if sources else None
+
+
+def assignment(
+    cr: CR, package: Package, entry: Entry, node: Node, crs: Iterable[CR], *, declaration: str, directory: str
+) -> dict[str, str]:
+    """Return the variable that tells the agent to run a host package. `declaration` is mounted in `directory`."""
+    follows = entry.stage is Stage.CONFIG and (entry.interrupt_pending or entry.config_keys)
+    value = contract.Assignment(
+        owner=f"{cr.name}/{entry.name}",
+        version=entry.version,
+        declaration=f"{directory}/{DECLARATION_FILE}" if declaration else "",
+        sources=SOURCES_MOUNT["mountPath"],
+        interrupt=package.interrupt.type.value if package.interrupt and follows else "",
+        peers=_peers(_mounted(package, declaration), node, {each.name: each for each in (*crs, cr)}.values()),
+        secret_variables=[each["name"] for each in package.env if "secretKeyRef" in each.get("valueFrom", {})],
+    )
+    return {"name": contract.VARIABLE, "value": json.dumps(asdict(value), sort_keys=True)}
+
+
+def agreement(ours: Host, theirs: Host) -> str:
+    """Return the digest of their declaration if one host can have both, or "" (HST-6)."""
+    their_digest, their_items = _facts(theirs)
+    return "" if any(conflicts(_facts(ours)[1], their_items)) else their_digest
+
+
+def _peers(host: Host, node: Node, crs: Iterable[CR]) -> dict[str, str]:
+    """Return the host packages that select the node. The items of all others can be taken over (HST-6)."""
+    peers = {}
+    for cr in crs:
+        if cr.spec is None:
+            peers[f"{cr.name}/*"] = ""
+        elif cr.spec.node_selector_matcher(node.metadata.labels):
+            for name, package in cr.spec.packages.items():
+                if package.host is not None:
+                    peers[f"{cr.name}/{name}"] = (
+                        digest({}) if package.uninstall.apply else agreement(host, package.host)
+                    )
+    return peers
+
+
+@cached_per_object
+def _mounted(package: Package, declaration: str) -> Host:
+    """Parse the mounted declaration. It differs from the package's own while an edit is held (CHG-1)."""
+    parsed = parse(Host, declaration, path="")
+    return parsed if isinstance(parsed, Host) else Host()
+
+
+@cached_per_object
+def _facts(host: Host) -> tuple[str, list[Item]]:
+    items = valid_items(host)
+    return ("", []) if items is None else (digest(host.declaration), items)
