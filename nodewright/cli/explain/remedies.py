@@ -36,7 +36,7 @@ def leaving_command(cr: str, node: str, *, has_work: bool) -> str:
 
 def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str) -> Then | None:
     """Return the command that the user must run after fixing the cause, or None if none is needed (JOB-6, JOB-15b)."""
-    if reason.code in (Code.UNRESPONSIVE, Code.NEVER_ACKNOWLEDGED):
+    if reason.code in (Code.UNRESPONSIVE, Code.NEVER_ACKNOWLEDGED, Code.OVERDUE):
         return Then("kubectl nodewright node ignore", node)
     if reason.code is Code.DRAIN_TIMEOUT:
         return Then(f"kubectl nodewright node reset --nodewright {cr}", node)

@@ -32,10 +32,12 @@ _WITHOUT: Final = "set uninstall.enabled and uninstall.apply to false to skip th
 
 @dataclass(frozen=True, slots=True)
 class Blocked:
-    """Why a deletion needs user action. `message` lists the causes and their nodes."""
+    """Why a deletion waits. `message` lists the causes and their nodes."""
 
     reason: str
     message: str
+    stalls: bool = True
+    """False if every cause can end by itself, or was asked for by a MaintenancePolicy (GUA-7)."""
 
 
 def find_causes(
@@ -87,7 +89,11 @@ _HOLDS: Final = frozenset({
     Code.INVALID_SPEC, Code.UNRESPONSIVE, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
     Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.BUDGET_USED_UP,
 })  # fmt: skip
-"""The reasons that block an uninstall until a user acts. All others resolve without help."""
+"""The reasons that can block an uninstall for a long time. All others resolve without help."""
+_PASSING: Final = frozenset({
+    Code.DRAIN_BLOCKED, Code.PROTECTED_PODS, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
+    Code.DOMAIN_BUSY, Code.AWAITING_REBOOT, Code.RUNNING,
+})  # fmt: skip
 
 
 def pending_causes(
@@ -124,7 +130,8 @@ def pending_causes(
             by_text.setdefault(cause, []).append(node.name)
     if by_text:
         causes = "; ".join(f"{text} ({first_names(names, 'node')})" for text, names in sorted(by_text.items())[:10])
-        found.append(Blocked("UninstallPending", f"{causes}; fix the cause, or {_WITHOUT}"))
+        stalls = any(_needs_user(outcomes.get(name)) for names in by_text.values() for name in names)
+        found.append(Blocked("UninstallPending", f"{causes}; fix the cause, or {_WITHOUT}", stalls))
     found += [other] if other is not None else []
     if (
         not found
@@ -136,8 +143,18 @@ def pending_causes(
     ):
         # After a restart, keep the published condition until the pods are listed and rejected Jobs are retried.
         shown = _published(cr, CONDITION)
-        return Blocked(str(shown.get("reason", "")), str(shown.get("message", "")))
-    return Blocked(found[0].reason, "; ".join(each.message for each in found)) if found else None
+        return Blocked(
+            str(shown.get("reason", "")),
+            str(shown.get("message", "")),
+            _published(cr, "Stalled").get("status") == "True",
+        )
+    message = "; ".join(each.message for each in found)
+    return Blocked(found[0].reason, message, any(each.stalls for each in found)) if found else None
+
+
+def _needs_user(outcome: NodeOutcome | None) -> bool:
+    reason = outcome.reason if outcome is not None else None
+    return reason is None or reason.code not in _PASSING or bool(reason.field)
 
 
 def _switched_off(cr: CR) -> str:
@@ -195,7 +212,8 @@ def conditions(blocked: Blocked | None) -> tuple[Wanted, ...]:
     """Return the conditions that report a blocked deletion."""
     if blocked is None:
         return ()
-    return (Wanted(CONDITION, blocked.message, blocked.reason), Wanted("Stalled", blocked.message, CONDITION))
+    stalled = [Wanted("Stalled", blocked.message, CONDITION)] if blocked.stalls else []
+    return (Wanted(CONDITION, blocked.message, blocked.reason), *stalled)
 
 
 def draft(cr: CR, blocked: Blocked | None, now: float) -> StatusDraft | None:

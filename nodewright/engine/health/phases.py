@@ -101,6 +101,8 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
             passed = state.entering(Phase.PASSED, since=rfc3339(context.now))
             return passed if is_removed else replace(state, revision=context.revision)
         return replace(state.entering(Phase.VERIFYING), revision=context.revision)
+    if state.failure == _NOT_REBOOTED and not is_unconfirmed(node.pick, node.node):
+        state = state.entering(Phase.VERIFYING)
     if not state.is_checked or _is_disrupted(context, node):
         return _stopped(state)
     state = replace(state, since=state.since or _stamp(context.now))

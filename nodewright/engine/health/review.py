@@ -16,6 +16,7 @@ from nodewright.model import health_record
 from nodewright.model.health_record import HealthRecord, stored_record
 from nodewright.model.node_plan import ConfigMapWrite
 from nodewright.model.reason import Reason
+from nodewright.model.write_key import configmap_key
 from nodewright.workloads.claims import owner_reference
 
 
@@ -42,6 +43,7 @@ def review_rollout(
         record.failed.keys() <= before.failed.keys()
         and len(record.lost) <= len(before.lost)
         and record.superseded in (0, before.superseded)
+        and (record == before or configmap_key(keys.health_configmap_name(cr.name)) not in context.snapshot.refused)
     )
     writes = () if record == before else (_write(context, record),)
     return Review(record, is_stored, unapproved, checked.unknown, writes)

@@ -93,7 +93,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     elif result.policy_obstacle is not None and _stays_stopped(result):
         yield Wanted("RolloutStopped", str(condition_of(result.cr.published, "RolloutStopped").get("message", "")))
     yield from result.deletion
-    if result.deletion:
+    if any(each.type == "Stalled" for each in result.deletion):
         return
     # A stopped compartment whose nodes have all completed blocks nothing.
     holding = [c for c in stopped if any(node.outcome is not Outcome.COMPLETE for node in c.facts)]

@@ -7,7 +7,7 @@ from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.evidence import failure_message
 from nodewright.engine.node.facts import Outcome
-from nodewright.engine.node.unresponsive import WAY_OUT, stalls_at
+from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.out_of_service import blocks_until, has_failed, is_out_of_service
 from nodewright.engine.status.conditions import (
     NAMES_SHOWN,
@@ -110,7 +110,7 @@ def _endless_drains(result: PassResult) -> Wanted | None:
     for name, drain in sorted(result.drains.items()):
         reason = result.outcomes[name].reason
         if reason is not None and reason.code is Code.DRAIN_BLOCKED and any(pod.permanent for pod in drain.blocking):
-            return Wanted("Stalled", f"node {name}: {reason.text}; unblocks when {reason.release}", reason.code.value)
+            return Wanted("Stalled", f"node {name}: {reason.text}; unblocks when {reason.release}", "DrainBlocked")
     return None
 
 
@@ -204,6 +204,7 @@ def _halted(result: PassResult) -> Wanted | None:
     """
     settings, now = result.scope.settings, result.now
     away = {t.node for t in result.stage_warnings if t.code is Code.UNRESPONSIVE and stalls_at(t, settings) <= now}
+    away |= {t.node for t in result.stage_warnings if t.code is Code.OVERDUE and is_silent(result.facts[t.node].node)}
     # A drain with a timeout ends by itself (INT-9).
     away -= {name for name, drain in result.drains.items() if drain.phase is Phase.DRAINING and drain.start}
     refused = {name: o.reason for name, o in result.outcomes.items() if o.stands_still and o.reason is not None}

@@ -3,8 +3,9 @@
 from msgspec.structs import replace
 
 from nodewright.api.health import Health
+from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.health import applies, expected_checks, is_unverified, with_reboots
+from nodewright.engine.node.health import applies, expected_checks, is_unconfirmed, is_unverified, with_reboots
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role
@@ -87,6 +88,12 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
             f"you apply a fixed version or configuration, or the checks pass on a retry. To waive them, run: {accept}"
         )
         retry = f"kubectl nodewright health retry {name} {facts.name}"
+        if is_unconfirmed(facts.pick, facts.node):  # the checks cannot pass before the node has rebooted
+            packages = context.scope.spec.packages.items()
+            reboots = (key for key, each in packages if each.interrupt and each.interrupt.type is InterruptType.REBOOT)
+            where = f"--nodewright {name} --node {facts.name} --stage interrupt"
+            release = f"the interrupt runs again, or you reboot the host. To waive the reboot, run: {accept}"
+            retry = next((f"kubectl nodewright package rerun {each} {where}" for each in reboots), accept)
         return Reason(Code.HEALTH_FAILED, state.failure_text, release, seconds(state.since) or None, command=retry)
     command = f"kubectl describe node {facts.name}"
     code, phase = state.code, "soaking" if state.phase is Phase.SOAKING else "verifying health"

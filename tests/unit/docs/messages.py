@@ -331,6 +331,7 @@ def health() -> Iterator[Case]:
         {"name": "a", "pod": {"namespace": "GPU"}},
         {"name": "b", "hook": "dcgm"},
         {"name": "c"},
+        {"name": "d", "devices": "nvidia.com/gpu"},
     ]
     yield from _spec("WRK-1", {"pacing": "Rolling", "health": {"approveAfter": [1]}})
     yield from _spec("HLT-12", {"health": {"checks": checks}}, {"health": {"timeout": "30s", "approveAfter": [0]}})

@@ -108,3 +108,13 @@ def test_the_nodes_that_a_superseded_rollout_did_not_reach_go_first():
     world.maintenance.clear()
     world.run()
     assert world.ran("2.0.0:config") == "cdab"
+
+
+def test_a_deletion_waits_for_a_freeze_without_stalling():
+    """GUA-2, GUA-7."""
+    world = Guarded("a")
+    world.plain(pkg=DRAINS | {"uninstall": {"enabled": True}})
+    world.freeze()
+    world.delete_cr()
+    world.run()
+    assert (world.cordoned(), world.says("DeletionBlocked"), world.says("Stalled")) == ([], "UninstallPending", None)

@@ -66,6 +66,17 @@ def test_an_unconfirmed_reboot_is_reported_and_fails_the_checks(has_health):
     )
 
 
+def test_a_late_reboot_ends_the_failure_of_an_unconfirmed_one():
+    """GUA-4, GUA-7."""
+    world = Guarded("a")
+    world.roll(pkg=REBOOTS)
+    world.wait(500)
+    assert world.reason("a").command.endswith("--node a --stage interrupt")
+    world.boot("a", "new")
+    world.wait(100)
+    assert (world.status("a"), world.says("RebootNotConfirmed")) == ("complete", None)
+
+
 @pytest.mark.parametrize(("cordoned", "soak", "ran"), [("a", "5m", "b"), ("a", "0s", "ab"), ("abcd", "5m", "a")])
 def test_a_node_under_anothers_cordon_is_a_canary_only_if_no_other_is_left(cordoned, soak, ran):
     """GUA-4."""
