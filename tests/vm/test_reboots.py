@@ -3,6 +3,7 @@
 import json
 from contextlib import contextmanager
 
+from tests import shutdowns
 from tests.vm.world import is_ready
 
 REBOOT = {"type": "reboot"}
@@ -80,11 +81,10 @@ def one_reboot(world, name):
     assert guest.sh("cat /var/post-interrupt-boot") == guest.boot_id() != old_boot
     assert interrupt_log(guest, name).count("node_restart_0: reboot\n") == 1
     nodes = world.changes("nodes", since)
-    cordons = [bool(n["spec"].get("unschedulable")) for n in nodes if n["status"]["nodeInfo"]["bootID"] == old_boot]
-    assert all(cordons[cordons.index(True) :])
+    shutdowns.assert_cordoned_until_the_boot_and_never_erroring(nodes)
+    if name in shutdowns.EXPECTED:
+        assert shutdowns.course(nodes, world.changes("pods", since)) == shutdowns.EXPECTED[name]
     assert not world.is_cordoned()
-    states = {node["metadata"]["annotations"].get(f"nodewright.nvidia.com/nodeState_{name}", "") for node in nodes}
-    assert [state for state in states if "erroring" in state] == []
     assert "RebootNotConfirmed" not in world.warnings(name)
 
 

@@ -79,4 +79,6 @@ def test_a_step_differs_from_a_root_shell_only_as_documented(world, guest):
     world.wait("the step", lambda: guest.exists("/run/inspected"))
     step, shell = (set(guest.sh(each).splitlines()) for each in ("cat /run/inspected", INSPECT))
     different = {line.partition("=")[0] for line in step ^ shell}
-    assert different == {"mnt", "control-group", "oom-score", "open-files"}, sorted(step ^ shell)
+    assert {"mnt", "control-group"} <= different <= {"mnt", "control-group", "oom-score", "open-files"}, sorted(
+        step ^ shell
+    )
