@@ -23,6 +23,7 @@ from nodewright.cli.commands import (
     overview,
     package_author,
     packages,
+    playground,
     reading,
     resets,
     setup,
@@ -86,6 +87,7 @@ def application(*, with_operator: bool) -> typer.Typer:
     setup.register(app)
     for each in (reading, lifecycle, health, nodes, packages, resets, migrate, completion, version, lint, simulate):
         each.register(app)
+    playground.register(app)
     package_author.register(app)
     host.register(app)
     if with_operator:

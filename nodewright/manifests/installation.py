@@ -12,6 +12,7 @@ import yaml
 
 DEFAULT_NAMESPACE: Final = "nodewright"
 _HERE: Final = Path(__file__).resolve().parent
+DEPLOY: Final = (_HERE / "bundled" if (_HERE / "bundled").is_dir() else _HERE.parents[1]) / "deploy"
 _CLUSTER_SCOPED: Final = ("Namespace", "CustomResourceDefinition", "ClusterRole", "ClusterRoleBinding")
 _WEBHOOKS: Final = "WebhookConfiguration"
 
@@ -20,8 +21,7 @@ def installation(
     *, image: str | None = None, agent_image: str | None = None, namespace: str = DEFAULT_NAMESPACE
 ) -> list[dict[str, Any]]:
     """Return the objects in an order that can be applied: the namespace and the CRDs first, the webhooks last."""
-    root = _HERE / "bundled" if (_HERE / "bundled").is_dir() else _HERE.parents[1]
-    objects: list[dict[str, Any]] = [_moved(each, namespace) for each in _resources(root / "deploy", None)]
+    objects: list[dict[str, Any]] = [_moved(each, namespace) for each in _resources(DEPLOY, None)]
     for each in objects:
         if each["kind"] == "Namespace":
             each["metadata"]["name"] = namespace

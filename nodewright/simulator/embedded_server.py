@@ -19,6 +19,7 @@ from controller_runtime.testing.api_server import ApiServer, EmbeddedClient
 from controller_runtime.testing.api_server.http import HttpApiServer
 from controller_runtime.testing.controllers import Controllers, ControllerSettings
 from controller_runtime.testing.controllers.controllers import CONFIG_MAP
+from controller_runtime.testing.kubelets.log_server import Logs
 from controller_runtime.transport import Resource
 from nodewright.api import keys
 from nodewright.api.crd import all_crds
@@ -53,7 +54,8 @@ async def _serve(options: argparse.Namespace) -> None:
     server = ApiServer(window=_WINDOW)
     for crd in all_crds():
         server.load(crd)
-    async with HttpApiServer(server, folder=options.folder, port=options.port):
+    logs = Logs(EmbeddedClient(server, user_agent="logs"))
+    async with HttpApiServer(server, folder=options.folder, port=options.port, logs=logs.respond):
         controllers = Controllers(
             EmbeddedClient(server, user_agent="controllers", max_in_flight=64),
             settings=hurried(options.speed),

@@ -1,6 +1,6 @@
 """Runs a local cluster with simulated nodes and the operator, for trying out NodeWright.
 
-It starts a real control plane, or uses the cluster of --kubeconfig. The operator runs under its own service account.
+It starts a real control plane, or the embedded cluster with --embedded, or uses the cluster of --kubeconfig.
 By default, it prints how to reach the cluster and runs until Ctrl-C. With --demo, it applies the sample, shows the
 rollout, and exits with 0 on completion. It exits with 1 if the rollout takes too long or a process ends.
 """
@@ -8,6 +8,7 @@ rollout, and exits with 0 on completion. It exits with 1 if the rollout takes to
 import argparse
 import contextlib
 import json
+import shlex
 import signal
 import sys
 import time
@@ -25,14 +26,17 @@ from controller_runtime.testing.control_plane import (
     ExistingCluster,
     KeeperError,
 )
+from controller_runtime.testing.control_plane.cluster import kubectl_or_none
 from controller_runtime.testing.rules import parse_rule
 from nodewright.simulator.console import PlainConsole
+from nodewright.simulator.embedded_process import EmbeddedProcess
 from nodewright.simulator.installation import DEPLOY, install
 from nodewright.simulator.processes import ProcessError, Processes
 from nodewright.simulator.rollout_view import RolloutView, summary
 from nodewright.words import counted
 
 SAMPLE: Final = DEPLOY / "samples" / "demo.yaml"
+_NO_KUBECTL: Final = "\nkubectl is not on the PATH. Install it first: https://kubernetes.io/docs/tasks/tools/"
 _POLL_SECONDS: Final = 0.5
 _FAILURES: Final = (BuildError, ControlPlaneError, KeeperError, ProcessError, FileNotFoundError)
 
@@ -66,7 +70,7 @@ def _run(options: argparse.Namespace, console: Console, stack: contextlib.ExitSt
         console.print(f"Starting {counted(options.nodes, 'simulated node')} and the operator …")
         step = ["--step-seconds", str(options.step_seconds)]
         rules = [argument for rule in options.rule for argument in ("--rule", rule)]
-        logs = ["--serve-logs"] if options.kubeconfig is None else []  # another cluster cannot reach this machine
+        logs = ["--serve-logs"] if isinstance(cluster, ControlPlane) else []  # only it can ask these kubelets
         processes.start_kubelets(cluster.admin_kubeconfig, nodes=options.nodes, arguments=[*step, *rules, *logs])
         running.append("kubelets")
     processes.start_operator(operator_kubeconfig, environment={"LOG_FORMAT": "console"})
@@ -76,7 +80,10 @@ def _run(options: argparse.Namespace, console: Console, stack: contextlib.ExitSt
         _stay(cluster, processes, running, console)
 
 
-def _cluster(options: argparse.Namespace, console: Console) -> ControlPlane | ExistingCluster:
+def _cluster(options: argparse.Namespace, console: Console) -> ControlPlane | ExistingCluster | EmbeddedProcess:
+    if options.embedded:
+        console.print("Starting the embedded cluster …")
+        return EmbeddedProcess()
     if options.kubeconfig is not None:
         return ExistingCluster(options.kubeconfig)
     console.print("Starting a control plane: etcd, kube-apiserver, kube-controller-manager …")
@@ -86,17 +93,18 @@ def _cluster(options: argparse.Namespace, console: Console) -> ControlPlane | Ex
 
 def _stay(cluster: Cluster, processes: Processes, running: list[str], console: Console) -> None:
     """Print how to reach the cluster, then wait for Ctrl-C."""
+    kubectl = kubectl_or_none()
     lines = [
         "",
-        "To use the cluster, paste these three lines into another terminal:",
+        "To use the cluster, paste these lines into another terminal:",
         "",
-        f"  export KUBECONFIG={cluster.admin_kubeconfig}",
-        f"  export PATH={Path(sys.executable).parent}:$PATH",
-        f"  alias kubectl={cluster.kubectl_program}",
+        f"  export KUBECONFIG={shlex.quote(str(cluster.admin_kubeconfig))}",
+        f'  export PATH={shlex.quote(str(Path(sys.executable).parent))}:"$PATH"',
+        f"  alias kubectl={shlex.quote(shlex.quote(str(kubectl)))}" if kubectl else _NO_KUBECTL,
         "",
         "Optional: to try the sample rollout, run these commands one at a time. Skip them if you follow the tutorial.",
         "",
-        f"  kubectl apply --server-side -f {SAMPLE}",
+        f"  kubectl apply --server-side -f {shlex.quote(str(SAMPLE))}",
         "  kubectl nodewright watch demo",
         "  kubectl nodewright explain demo",
         "  kubectl nodewright package logs drivers",
@@ -175,7 +183,9 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--demo", action="store_true", help="apply deploy/samples/demo.yaml, watch its rollout, and exit")
     add("--nodes", type=_count, default=20, help="number of simulated nodes (default 20); 0 uses only existing nodes")
-    add("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
+    choose = parser.add_mutually_exclusive_group().add_argument
+    choose("--embedded", action="store_true", help="use the embedded cluster, which needs no Go")
+    choose("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
     add("--step-seconds", type=float, default=0.5, help="how long a simulated container runs (default 0.5)")
     add("--rule", type=_rule, action="append", default=[], help="rule for the simulated kubelets; repeatable")
     add("--within", type=float, default=300.0, help="timeout of --demo, in seconds (default 300)")

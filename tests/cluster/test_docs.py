@@ -72,8 +72,8 @@ async def run(s: Scenario, line: str, *, node: str, job: str) -> None:
     try:
         said = await asyncio.to_thread(s.stage.cluster.kubectl, *words)
     except ControlPlaneError as error:
-        # A simulated node has no logs, and the embedded API server does not serve any; that kubectl came to ask for
-        # them shows that pod and container were right.
+        # A simulated node has no logs on the control plane; that kubectl came to ask for them
+        # shows that pod and container were right.
         if not (line.startswith("kubectl logs") and re.search(NO_LOGS, str(error))):
             raise
         return
@@ -103,7 +103,7 @@ STEP: Final = re.compile(r"^```sh\n((?:(?!```).*\n)*)```\n(?:\n```text\n((?:(?!`
 @pytest.fixture
 def playground(control_plane_programs: object) -> Iterator[str]:
     """Start the playground with the tutorial's command; yield the lines that it prints for the second terminal."""
-    start = blocks(page("tutorial"), "sh")[1].replace(".venv/bin/python", shlex.quote(sys.executable))
+    start = blocks(page("tutorial"), "sh")[1].replace(".venv/bin/", f"{shlex.quote(sys.executable)} -m ")
     with subprocess.Popen(["bash", "-c", f"exec env {start}"], cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:
             printed = ""
@@ -117,7 +117,7 @@ def playground(control_plane_programs: object) -> Iterator[str]:
 
 
 def test_the_tutorial_works_as_written(playground: str, tmp_path: Path) -> None:
-    """SAF-1: each block succeeds and prints what the page shows. Spacing may differ, and `…` stands for any text."""
+    """SAF-1, CLI-19a: each block succeeds and prints what the page shows, apart from spacing. `…` is any text."""
     steps = STEP.findall(page("tutorial"))[2:]  # after the installation and the playground
     assert len(steps) >= 10
     for script, shown in steps:

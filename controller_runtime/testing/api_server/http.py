@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import Self
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from controller_runtime.testing.api_server.api import ApiServer
 from controller_runtime.testing.api_server.refusals import RefusalError, unauthorized
@@ -28,7 +29,11 @@ _SERVICE_ACCOUNT = "system:serviceaccount:"
 class HttpApiServer:
     """Serves an `ApiServer` on a loopback port. Use it in `async with`."""
 
-    def __init__(self, server: ApiServer, *, folder: Path, host: str = "127.0.0.1", port: int = 0) -> None:
+    def __init__(
+        self, server: ApiServer, *, folder: Path, host: str = "127.0.0.1", port: int = 0, logs: Handler | None = None
+    ) -> None:
+        """`logs` responds to requests for `pods/log`. Its route has the variables `namespace` and `pod`."""
+        self._logs = logs
         self.server = server
         self._folder = folder
         self._host = host
@@ -58,6 +63,8 @@ class HttpApiServer:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self._folder / "apiserver.crt", self._folder / "apiserver.key")
         application = web.Application(client_max_size=_LARGEST_BODY)
+        if self._logs is not None:
+            application.router.add_get("/api/v1/namespaces/{namespace}/pods/{pod}/log", self._serve_log)
         application.router.add_route("*", "/{path:.*}", self._serve)
         self._runner = web.AppRunner(
             application, access_log=None, handler_cancellation=True, shutdown_timeout=_SHUTDOWN_SECONDS
@@ -97,6 +104,14 @@ class HttpApiServer:
             return _response(await self.server.serve(asked))
         except AnswerLostError:
             return _cut(request)
+
+    async def _serve_log(self, request: web.Request) -> web.StreamResponse:
+        assert self._logs is not None
+        try:
+            self._user(request)
+        except RefusalError as refusal:
+            return _response(refusal.response())
+        return await self._logs(request)
 
     async def _asked(self, request: web.Request) -> ApiRequest:
         try:

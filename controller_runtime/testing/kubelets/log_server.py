@@ -28,7 +28,7 @@ _FOLLOW_SECONDS: Final = 0.25
 async def serve_logs(client: Client, nodes: Collection[str]) -> AsyncIterator[tuple[str, int]]:
     """Serve the logs of the pods on these nodes on a free loopback port; yield the address and the port."""
     application = web.Application()
-    application.add_routes([web.get("/containerLogs/{namespace}/{pod}/{container}", _Logs(client, nodes).respond)])
+    application.add_routes([web.get("/containerLogs/{namespace}/{pod}/{container}", Logs(client, nodes).respond)])
     runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0, handler_cancellation=True)
     await runner.setup()
     try:
@@ -47,15 +47,18 @@ def _tls() -> ssl.SSLContext:
     return context
 
 
-class _Logs:
-    def __init__(self, client: Client, nodes: Collection[str]) -> None:
+class Logs:
+    """The logs of the simulated containers on `nodes`, or on all nodes."""
+
+    def __init__(self, client: Client, nodes: Collection[str] | None = None) -> None:
         self._client = client
-        self._nodes = frozenset(nodes)
+        self._nodes = None if nodes is None else frozenset(nodes)
 
     async def respond(self, request: web.Request) -> web.StreamResponse:
+        """Respond to a request for a log, made to a kubelet or to an API server."""
         lines, running = await self._read(request)
         if not lines:
-            raise web.HTTPBadRequest(text=f'container "{request.match_info["container"]}" has not started')
+            raise web.HTTPBadRequest(text=f'container "{_container(request)}" has not started')
         tail = request.query.get("tailLines", "")
         sent = max(len(lines) - int(tail), 0) if tail.isdecimal() else 0
         response = web.StreamResponse(headers={"Content-Type": "text/plain"})
@@ -75,11 +78,15 @@ class _Logs:
             pod = msgspec.json.decode(await self._client.get(POD, where["pod"], namespace=where["namespace"]))
         except Absent:
             return [], False
-        status = pod["status"] if pod["spec"].get("nodeName") in self._nodes else {}
+        status = pod["status"] if self._nodes is None or pod["spec"].get("nodeName") in self._nodes else {}
         for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-            if container["name"] == where["container"]:
+            if container["name"] == _container(request):
                 return _log_of(container, previous=request.query.get("previous") == "true")
         return [], False
+
+
+def _container(request: web.Request) -> str:
+    return request.match_info.get("container") or request.query.get("container", "")
 
 
 def _log_of(container: dict[str, Any], *, previous: bool) -> tuple[list[str], bool]:

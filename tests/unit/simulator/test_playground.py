@@ -9,9 +9,10 @@ from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.playground import _stay
 
 
-def test_the_lines_to_paste_stand_apart_from_the_suggestions(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_lines_to_paste_stand_apart_from_the_suggestions(capsys: pytest.CaptureFixture[str], monkeypatch) -> None:
     """The tutorial says to paste these lines. Pasting one more would apply the sample by accident."""
-    cluster = Mock(admin_kubeconfig=Path("admin.kubeconfig"), kubectl_program=Path("kubectl"))
+    cluster = Mock(admin_kubeconfig=Path("admin.kubeconfig"))
+    monkeypatch.setattr("nodewright.simulator.playground.kubectl_or_none", lambda: Path("kubectl"))
     processes = Mock(check_running=Mock(side_effect=KeyboardInterrupt))
     with pytest.raises(KeyboardInterrupt):
         _stay(cluster, processes, [], PlainConsole())

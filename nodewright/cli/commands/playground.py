@@ -1,0 +1,41 @@
+"""`playground`: runs a local cluster with simulated nodes and the operator (CLI-19a)."""
+
+from typing import Annotated
+
+import typer
+
+from nodewright.cli.flags import OfflineCommand
+
+
+def playground(
+    nodes: Annotated[int, typer.Option(min=1, max=1000, metavar="N", help="The number of simulated nodes.")] = 20,
+    fail: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--fail",
+            "--rule",
+            help="Inject a failure, such as node=node-0001,stage=apply:fail=1. Repeatable.",
+            show_default=False,
+            metavar="RULE",
+        ),
+    ] = None,
+) -> None:
+    """Run a local cluster with simulated nodes and the operator, until Ctrl-C. Use kubectl from another terminal.
+
+    No container runs, and neither this machine nor your clusters are changed.
+
+    Example: nodewright playground --nodes 3
+    """
+    from controller_runtime.testing.rules import parse_rule
+    from nodewright.simulator.playground import main
+
+    try:
+        rules = [parse_rule(text) for text in fail or ()]
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--fail") from None
+    raise typer.Exit(main(["--embedded", f"--nodes={nodes}", *(f"--rule={rule.text}" for rule in rules)]))
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(cls=OfflineCommand)(playground)
