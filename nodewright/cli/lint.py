@@ -20,8 +20,18 @@ from nodewright.api.host_conflicts import conflict_warnings
 from nodewright.api.maintenance_validation import maintenance_warnings
 from nodewright.api.nodewright import NodeWright, NodeWrightSpec, parse_nodewright
 from nodewright.api.shape import Fault, parse_leniently
+from nodewright.api.validation import check_nodewright
 from nodewright.api.warnings import warn_nodewright, warn_policy
-from nodewright.manifests.reader import Document, ManifestError, documents_in, faults_of, files_of, read_text
+from nodewright.manifests.reader import (
+    NO_OBJECTS,
+    Document,
+    ManifestError,
+    documents_in,
+    faults_of,
+    files_of,
+    read_text,
+)
+from nodewright.migration.mirror import skyhook_spec
 from nodewright.model.maintenance import read_maintenance
 from nodewright.words import counted, printable
 
@@ -51,7 +61,11 @@ class Finding:
 
 def run(files: Sequence[str], *, output: str, verbose: bool) -> int:
     """Run the command and return its exit code."""
-    findings = [each for each in find(files) if verbose or each.severity != "note"]
+    found = find(files)
+    findings = [each for each in found if verbose or each.severity != "note"]
+    skipped = sum(each.severity == "note" and each.path == "kind" for each in found)
+    if skipped and not verbose:
+        sys.stderr.write(f"Not checked: {counted(skipped, 'object')} of another kind; -v lists them\n")
     try:
         _tell(findings, output)
     except BrokenPipeError:  # the reader closed the pipe
@@ -89,18 +103,21 @@ def find(files: Sequence[str]) -> list[Finding]:
             found += _in_file(file, seen, specs)
     except ManifestError as error:
         found.append(_of_file(str(error)))
-    if not seen and not found:
+    if not seen and all(each.message == NO_OBJECTS for each in found):
         kinds = f"{keys.NODEWRIGHT_KIND}, {keys.DEPLOYMENT_POLICY_KIND} or {keys.MAINTENANCE_POLICY_KIND}"
-        found.append(_of_file(f"{', '.join(files)}: no {kinds} found"))
+        return [_of_file(f"{', '.join(files)}: no {kinds} found")]
     return found
 
 
 def _in_file(file: str, seen: dict[tuple[str, str], str], specs: dict[str, NodeWrightSpec]) -> Iterator[Finding]:
     try:
         source, text = read_text(file)
+        document = None
         for document in documents_in(source, text):
-            yield from _in_document(document, seen)
+            yield from _in_skyhook(document) if document.is_skyhook else _in_document(document, seen)
             yield from _conflicts(document, specs)
+        if document is None:
+            yield Finding(source, 0, 0, "warning", "", "", "", NO_OBJECTS)
     except ManifestError as error:  # the rest of this file cannot be read
         yield _of_file(str(error))
 
@@ -141,6 +158,15 @@ def _conflicts(document: Document, earlier: dict[str, NodeWrightSpec]) -> Iterat
         for warning in conflict_warnings(parsed.spec, earlier):
             yield _finding(document, "warning", warning)
         earlier[document.name] = parsed.spec
+
+
+def _in_skyhook(document: Document) -> Iterator[Finding]:
+    """Report the errors that would keep the operator from mirroring a Skyhook (MIG-1a)."""
+    message = "is the legacy kind, and was checked only for errors that prevent its migration to a NodeWright"
+    yield _finding(document, "warning", Fault("kind", document.kind, message))
+    spec = skyhook_spec(json.dumps(document.fields.get("spec")).encode())
+    for fault in check_nodewright({"metadata": {"name": document.name}, "spec": spec}):
+        yield _finding(document, "error", fault)
 
 
 def _warnings(document: Document) -> list[Fault]:

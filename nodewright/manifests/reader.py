@@ -24,6 +24,7 @@ from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.encoding import decode_text
 from nodewright.manifests import kubectl_yaml
 from nodewright.manifests.invisible import describe_yaml_error, invisible_hint
+from nodewright.manifests.limits import LARGEST_EXPORT, LARGEST_MANIFEST, MOST_NODEWRIGHTS, TooLargeError, read_at_most
 from nodewright.manifests.objects import fill_empty_metadata
 from nodewright.manifests.unknown_fields import schema_faults, unknown_fields
 from nodewright.model.maintenance import Maintenance, read_maintenance
@@ -39,6 +40,7 @@ _CHECKS: Final[Mapping[str, Callable[[Mapping[str, Any]], list[Fault]]]] = {
 
 
 LEGACY_GROUP: Final = "skyhook.nvidia.com"
+NO_OBJECTS: Final = "has no objects, so nothing in it was checked"
 _WRONG_VERSION: Final = f"is not supported; use {keys.API_VERSION}"
 
 
@@ -65,6 +67,11 @@ class Document:
         """The object's name."""
         metadata = self.fields.get("metadata")
         return _text(metadata.get("name")) if isinstance(metadata, dict) else ""
+
+    @property
+    def is_skyhook(self) -> bool:
+        """Whether this is the legacy kind that the operator mirrors to a NodeWright (MIG-1)."""
+        return self.kind == "Skyhook" and _text(self.fields.get("apiVersion")).startswith(f"{LEGACY_GROUP}/")
 
     def line_of(self, path: str) -> int:
         """Return the line of a field, or of its nearest parent if the field is missing."""
@@ -111,12 +118,34 @@ def read_manifests(files: Iterable[str], *, needs_nodewright: bool = True) -> Ma
             NodeWright is missing.
     """
     files = tuple(files)
-    found = check_documents(document for file in files_of(files) for document in documents_in(*read_text(file)))
+    documents, notes = read_documents(files)
+    found = check_documents(documents)
+    found.notes.extend(notes)
     if needs_nodewright and not found.nodewrights:
         raise ManifestError(
             f"there is no {keys.NODEWRIGHT_KIND} in {', '.join(files)}; pass a manifest that contains one"
         )
     return found
+
+
+def read_documents(files: Iterable[str]) -> tuple[list[Document], list[str]]:
+    """Return the objects of all files, and a note for each file that has none.
+
+    Raises ManifestError if a file is unreadable, or there are too many NodeWrights to preview.
+    """
+    documents: list[Document] = []
+    notes, nodewrights = [], 0
+    for source, text in map(read_text, files_of(files)):
+        before = len(documents)
+        for document in documents_in(source, text):
+            documents.append(document)
+            nodewrights += document.kind == keys.NODEWRIGHT_KIND
+            if nodewrights > MOST_NODEWRIGHTS:
+                message = f"exceeds the limit of {MOST_NODEWRIGHTS} NodeWrights; pass fewer at a time"
+                raise ManifestError(document.told("", message))
+        if len(documents) == before:
+            notes.append(f"{source}: {NO_OBJECTS}")
+    return documents, notes
 
 
 def check_documents(documents: Iterable[Document]) -> Manifests:
@@ -152,8 +181,12 @@ def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
     Raises ManifestError if the file cannot be read.
     """
     source = "stdin" if file == "-" else file
+    most = LARGEST_MANIFEST if holding == "manifests" else LARGEST_EXPORT
     try:
-        return source, standard_input() if file == "-" else text_of(Path(file))
+        return source, standard_input(most=most) if file == "-" else text_of(Path(file), most=most)
+    except (TooLargeError, MemoryError) as error:
+        problem = str(error) or "does not fit in memory"
+        raise ManifestError(f"{source}: {problem}; pass only the {holding} that you need") from error
     except OSError as error:
         raise ManifestError(
             f"{source}: cannot be read: {error.strerror}; pass a file with {holding}, or - for standard input"
@@ -163,19 +196,20 @@ def read_text(file: str, *, holding: str = "manifests") -> tuple[str, str]:
         raise ManifestError(f"{source}:{line}: is not UTF-8 text; save the file as UTF-8") from error
 
 
-def text_of(file: Path) -> str:
+def text_of(file: Path, *, most: int = LARGEST_EXPORT) -> str:
     """Decode the contents of a file.
 
     The encoding may be UTF-8, or UTF-16 with a byte order mark, which is what PowerShell's `>` writes.
     """
-    return decode_text(file.read_bytes())
+    with file.open("rb") as stream:
+        return decode_text(read_at_most(stream, most))
 
 
-def standard_input() -> str:
+def standard_input(*, most: int = LARGEST_EXPORT) -> str:
     """Return standard input, decoded like a file. Raises ManifestError if it is closed."""
     if sys.stdin is None:
         raise ManifestError("stdin: is closed; pass a file")
-    return decode_text(sys.stdin.buffer.read()) if hasattr(sys.stdin, "buffer") else sys.stdin.read()
+    return decode_text(read_at_most(sys.stdin.buffer, most)) if hasattr(sys.stdin, "buffer") else sys.stdin.read()
 
 
 def documents_in(source: str, text: str) -> Iterator[Document]:

@@ -14,7 +14,7 @@ from nodewright.cli.output.printer import Printer
 from nodewright.cli.preview.applied import as_applied
 from nodewright.cli.preview.local_stores import STORES, imagine
 from nodewright.cli.preview.verdict import is_admitted, tell_warning
-from nodewright.manifests.reader import Document, ManifestError, documents_in, faults_of, files_of, read_text
+from nodewright.manifests.reader import Document, ManifestError, faults_of, read_documents
 from nodewright.model.maintenance import read_maintenance
 
 
@@ -31,7 +31,7 @@ def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document]
         CommandFailed: a file cannot be read, an object occurs twice, or there is no NodeWright.
     """
     try:
-        documents = [document for file in files_of(files) for document in documents_in(*read_text(file))]
+        documents, notes = read_documents(files)
     except ManifestError as error:
         raise CommandFailed(str(error)) from None
     refused = False
@@ -48,6 +48,9 @@ def accepted_documents(printer: Printer, files: Sequence[str]) -> list[Document]
         return None
     if not any(document.kind == keys.NODEWRIGHT_KIND for document in documents):
         raise CommandFailed(f"there is no NodeWright in {', '.join(files)}")
+    notes += [each.told("kind", "skipped: the legacy kind is not previewed") for each in documents if each.is_skyhook]
+    for note in notes:
+        printer.note(note)
     return documents
 
 

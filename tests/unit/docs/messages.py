@@ -397,9 +397,10 @@ def only_lint() -> Iterator[Case]:
 
 def _lint_findings() -> list[str]:
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
+    skyhook = {**cr({}), "apiVersion": "skyhook.nvidia.com/v1alpha1", "kind": "Skyhook"}
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "x.yaml")
-        file.write_text("\n---\n".join(json.dumps(each) for each in (cr({}), cr({}), pod)), "utf-8")
+        file.write_text("\n---\n".join(json.dumps(each) for each in (cr({}), cr({}), pod, skyhook)), "utf-8")
         found = [each.message.replace(f"{folder}/", "") for each in lint.find([str(file)])]
         with pytest.raises(ManifestError) as twice:
             read_manifests([str(file)])
