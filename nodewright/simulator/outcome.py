@@ -135,7 +135,7 @@ class Outcome:
     schedule: Schedule | None = None
     """The rollout's dates, windows and domains. None if there is neither a start time nor a MaintenancePolicy."""
     warnings: tuple[str, ...] = ()
-    """The admission warnings about the manifests, and the reboots that were not confirmed."""
+    """The admission warnings about the manifests."""
     assumed: str = ""
     """The stage durations that a simulation assumed, as a sentence."""
 

@@ -12,7 +12,6 @@ from nodewright.engine.plan import Engine
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import PlanSettings, Snapshot
-from nodewright.operator.reporting.events import EventSink
 from nodewright.operator.settings import Settings
 from nodewright.operator.wiring import Outside, serve
 from nodewright.simulator.embedded_cluster import Operator
@@ -77,9 +76,7 @@ class WatchedEngine:
         self._seen.pop(cr, None)
 
 
-def real_operator(
-    namespace: str, watcher: PassWatcher, played: Played = _as_it_is, *, events: EventSink = SILENT
-) -> Operator:
+def real_operator(namespace: str, watcher: PassWatcher, played: Played = _as_it_is) -> Operator:
     """Return a function that runs the real operator for this namespace, without leader election or HTTP servers."""
 
     async def run(server: ApiServer, clock: Clock) -> int:
@@ -96,7 +93,7 @@ def real_operator(
             engine=lambda planned: WatchedEngine(planned, watcher=watcher, played=played),
             progress_seconds=PROGRESS_SECONDS,
             calls_hooks=False,
-            events=events,
+            events=SILENT,  # the simulation does not show events
         )
         chosen = Settings(
             namespace=namespace,

@@ -1,4 +1,4 @@
-"""Collects the warnings that a user would get on a real cluster, from admission and from events (CLI-13)."""
+"""Collects the warnings that admission would give on a real cluster (ADM-20, ADM-20a)."""
 
 from collections.abc import Collection, Iterator
 
@@ -10,14 +10,9 @@ from nodewright.api.shape import Fault
 from nodewright.api.warnings import WarningSettings, warn_nodewright, warn_policy
 from nodewright.manifests.reader import Document, Manifests
 from nodewright.model.maintenance import Maintenance
-from nodewright.model.node_plan import Event
 from nodewright.model.objects import Node
-from nodewright.model.snapshot import CR
 from nodewright.operator.admission.fleet import Fleet
 from nodewright.operator.admission.fleet_warnings import fleet_warnings
-from nodewright.words import counted, shortened
-
-_NOT_CONFIRMED = "RebootNotConfirmed"
 
 
 class AdmissionWarnings:
@@ -49,28 +44,3 @@ class AdmissionWarnings:
             yield from warn_policy(manifests.policies[name])
         elif (policy := manifests.maintenance[name].spec) is not None:
             yield from maintenance_warnings(policy, (node.metadata.labels for node in fleet.nodes))
-
-
-class UnconfirmedReboots:
-    """An `EventSink` that keeps the nodes with a `RebootNotConfirmed` event, which their status does not show."""
-
-    def __init__(self) -> None:
-        self._nodes: set[str] = set()
-
-    def on_node(self, node: Node, event: Event) -> None:
-        """Receive an event that accompanies a node's writes."""
-        if event.reason == _NOT_CONFIRMED:
-            self._nodes.add(node.name)
-
-    def on_cr(self, cr: CR, event: Event) -> None:
-        """Receive an event about a NodeWright, or about the node that the event names."""
-        if event.reason == _NOT_CONFIRMED and event.node is not None:
-            self._nodes.add(event.node)
-
-    def warnings(self) -> Iterator[str]:
-        """Yield one warning that names the nodes, if there are any (GUA-4)."""
-        if self._nodes:
-            yield (
-                f"{_NOT_CONFIRMED}: {counted(len(self._nodes), 'node')} kept the old boot ID after the reboot: "
-                f"{shortened(sorted(self._nodes), 10)}; such a node counts as failed only with spec.health"
-            )

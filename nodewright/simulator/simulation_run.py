@@ -34,7 +34,7 @@ from nodewright.simulator.outcome import CrOutcome, Ending, Outcome, budget_outc
 from nodewright.simulator.schedule import schedule_of
 from nodewright.simulator.simulated_health import SimulatedHealth, health_notes, resource_notes, with_resources
 from nodewright.simulator.simulated_operator import real_operator
-from nodewright.simulator.simulated_warnings import AdmissionWarnings, UnconfirmedReboots
+from nodewright.simulator.simulated_warnings import AdmissionWarnings
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads
 from nodewright.simulator.timeline import Batch, Saying, Span, Timeline, TimelineLedger
 
@@ -212,7 +212,6 @@ class _Simulation:
         )
         self._health = SimulatedHealth(self._cluster, self._nodewrights, request.health_rules)
         self._admission = AdmissionWarnings()
-        self._unconfirmed = UnconfirmedReboots()
 
     def _now(self) -> float:
         return self._loop.time() - self._began
@@ -239,9 +238,7 @@ class _Simulation:
             self._timeline.start(self._epoch)
             self._load_manifests()
             self._listener.began(self._timeline)
-            operator = cluster.start_operator(
-                real_operator(cluster.namespace, self._passed, self._health.added_to, events=self._unconfirmed)
-            )
+            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._health.added_to))
             if workloads is not None:
                 cluster.run(workloads.run(), "workloads")
             if self._left:
@@ -478,7 +475,7 @@ class _Simulation:
             ),
             edits=tuple(self._timeline.edits),
             notes=self._request.notes,
-            warnings=(*dict.fromkeys(self._admission.found), *self._unconfirmed.warnings()),
+            warnings=tuple(dict.fromkeys(self._admission.found)),
             assumed=self._request.durations.described(each.stage for cr in crs for each in cr.stages),
             unused_rules=(*(rule.text for rule in unused), *self._health.never_applied()),
         )

@@ -123,7 +123,7 @@
   const isTrouble = ([, status, reason] = []) =>
     status === "erroring" || ![...ORDINARY, ...PLANNED].includes(R.reasons[reason]?.[0] ?? "");
   const hasTrouble = (one) =>
-    one.conditions.some(([type, status]) => type === "Stalled" && status === "True") ||
+    one.conditions.some(([type, status]) => ["Stalled", "RebootNotConfirmed"].includes(type) && status === "True") ||
     one.nodes.some(([, , , , says]) => isTrouble(says.at(-1)));
   const lightness = (span) => (theme === "dark" ? [56, 76, 34] : [38, 68, 24])[span[SPAN.PACKAGE] % 3];
   const color = (span) =>

@@ -23,7 +23,7 @@ def demo(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        (["p"], ["plan", "pause", "package"]),
+        (["p"], ["plan", "pause", "playground", "package"]),
         (["pau"], ["pause"]),
         (["node", "re"], ["reset"]),
         (["pause", ""], ["demo", "drivers"]),

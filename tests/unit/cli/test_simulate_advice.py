@@ -49,9 +49,7 @@ def test_the_ideal_includes_the_waits_that_the_user_asked_for(simulate, other):
 
 def test_a_reboot_that_did_not_happen_is_reported(simulate):
     """GUA-4"""
-    (warning,) = simulate("-o json --fail node=node-0002:skip_reboot", kernel()).json["warnings"]
-    assert warning.startswith("RebootNotConfirmed: 1 node")
-    assert "node-0002" in warning
+    assert "RebootNotConfirmed: node node-0002" in simulate("--fail node=node-0002:skip_reboot", kernel()).out
 
 
 def test_an_assumed_resource_is_noted_and_a_command_for_several_nodes_names_one(simulate):
