@@ -183,9 +183,8 @@ def _parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("--demo", action="store_true", help="apply deploy/samples/demo.yaml, watch its rollout, and exit")
     add("--nodes", type=_count, default=20, help="number of simulated nodes (default 20); 0 uses only existing nodes")
-    choose = parser.add_mutually_exclusive_group().add_argument
-    choose("--embedded", action="store_true", help="use the embedded cluster, which needs no Go")
-    choose("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
+    add("--embedded", action="store_true", help="use the embedded cluster, which needs no Go; overrides --kubeconfig")
+    add("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
     add("--step-seconds", type=float, default=0.5, help="how long a simulated container runs (default 0.5)")
     add("--rule", type=_rule, action="append", default=[], help="rule for the simulated kubelets; repeatable")
     add("--within", type=float, default=300.0, help="timeout of --demo, in seconds (default 300)")

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator
 
 from nodewright.api import keys
 from nodewright.api.deployment_policy import DeploymentPolicySpec
+from nodewright.api.host_conflicts import conflict_warnings
 from nodewright.api.maintenance_validation import maintenance_warnings
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault
@@ -40,6 +41,8 @@ class AdmissionWarnings:
             labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
             yield from warn_nodewright(spec, labels=labels, annotations=annotations)
             yield from fleet_warnings(name, spec, self._specs.get(name), fleet, WarningSettings())
+            others = {key: each for key, each in (self._specs | manifests.nodewrights).items() if key != name}
+            yield from conflict_warnings(spec, others)
         elif document.kind == keys.DEPLOYMENT_POLICY_KIND:
             yield from warn_policy(manifests.policies[name])
         elif (policy := manifests.maintenance[name].spec) is not None:

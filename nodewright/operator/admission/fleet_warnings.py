@@ -98,4 +98,5 @@ def _spreading_warnings(name: str, spec: NodeWrightSpec, package: str, fleet: Fl
             f"waits, because the earlier configuration is still spreading to {counted(left, 'node')}; to stop it, "
             f"add spec.health, raise the version, or run: kubectl nodewright pause {name}"
         )
-        yield Fault(child(entry("spec.packages", package), "configMap"), None, message)
+        field = "configMap" if spec.packages[package].host is None else "host"
+        yield Fault(child(entry("spec.packages", package), field), None, message)
