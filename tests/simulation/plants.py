@@ -17,7 +17,7 @@ from controller_runtime.cache.store import _number
 from controller_runtime.cache.tombstones import Tombstones
 from controller_runtime.election import Fence
 from nodewright.engine import constraints
-from nodewright.engine.node import facts, install_lane, job_views, recording
+from nodewright.engine.node import facts, install_lane, job_views, recording, startable
 from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.job_views import JobView
 from nodewright.engine.node.progress import PackageFacts, Progress
@@ -153,7 +153,7 @@ def _fresh_run_each_time() -> AbstractContextManager[object]:
         found = package_facts(*arguments, **options)
         return msgspec.structs.replace(found, run="") if found.progress is Progress.DUE else found
 
-    return mock.patch.object(facts, "package_facts", forgetful)
+    return mock.patch.object(startable, "package_facts", forgetful)
 
 
 def _any_run_speaks() -> AbstractContextManager[object]:
@@ -222,12 +222,11 @@ def _alone_worked_on() -> AbstractContextManager[object]:
 
 def _serial_forgotten() -> AbstractContextManager[object]:
     """LIF-7: under `serial` one package at a time."""
-    startable = facts._startable
 
     def together(*arguments: Any, **options: Any) -> Any:
-        return startable(*arguments, **{**options, "serial": False})
+        return startable.startable_of(*arguments, **{**options, "serial": False})
 
-    return mock.patch.object(facts, "_startable", together)
+    return mock.patch.object(facts, "startable_of", together)
 
 
 def _conditions_restamped() -> AbstractContextManager[object]:

@@ -6,6 +6,7 @@ python -m tests.simulation.combined 0-499 '*/*/*' --processes 2
 """
 
 import argparse
+import contextlib
 import fnmatch
 import gc
 import json
@@ -24,6 +25,7 @@ from pathlib import Path
 from controller_runtime.memory import THRESHOLDS
 from tests.simulation.combined.cases import CASES
 from tests.simulation.combined.generator import draw
+from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.scenario import Combined
 from tests.simulation.combined.table import CELLS, cell
 from tests.simulation.combined.world import CombinedWorld
@@ -38,6 +40,7 @@ def main() -> int:
     parser.add_argument("--every", type=int, default=1, metavar="N", help="play only every Nth history")
     parser.add_argument("--processes", type=int, default=1)
     parser.add_argument("--tell", action="store_true", help="print the timeline of each history that fails")
+    parser.add_argument("--plant", choices=PLANTS, metavar="BUG", help="play with a planted bug")
     arguments = parser.parse_args()
     if os.environ.get("PYTHONHASHSEED") != "0":
         os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})
@@ -47,7 +50,8 @@ def main() -> int:
     logging.disable(logging.CRITICAL)
     gc.set_threshold(*THRESHOLDS)
     kinds, failed, spent = defaultdict(list), 0, 0.0
-    with get_context("fork").Pool(arguments.processes) as pool:
+    bug = PLANTS[arguments.plant].bug if arguments.plant else contextlib.nullcontext
+    with bug(), get_context("fork").Pool(arguments.processes) as pool:
         for name, (report, seconds) in zip(names, pool.imap(_play, names), strict=True):
             failed, spent = failed + report.failed, spent + seconds
             if len(names) == 1 or (arguments.tell and report.failed):

@@ -65,11 +65,18 @@ CASES = {
         _gpu(1, health=health("gpus")), traits={"n0": ["plugin-down"]}, harm=_LOSES_GPUS
     ),
     "approval-before-the-other-canary": _case(
+        _gpu(deploymentPolicy="policy", health=health("gpus", approveAfter=[1])),
+        _at("", "ignore", 0, node="n1", seconds=400),
+        _at("", "ignore", 0, node="n3", seconds=400),
+        deployment_policy=_policy(tiers=True),
+    ),
+    "approval-while-most-nodes-are-busy": _case(
         _gpu(deploymentPolicy="policy", health=health("gpus", approveAfter=[1]), workloads={"busyNodes": "Defer"}),
         _at("", "busy", 0, node="n1", seconds=400),
         _at("", "busy", 0, node="n3", seconds=400),
         deployment_policy=_policy(tiers=True),
     ),
+    "freeze-during-a-blocked-drain": _case(_gpu(1), _at("", "pdb", 0, seconds=400), _at("draining", "freeze-begins")),
     "compartments-renamed": _case(
         _gpu(deploymentPolicy="policy"), _at("config", "regroup"), deployment_policy=_policy(tiers=True)
     ),

@@ -21,6 +21,7 @@ from nodewright.operator.admission.cluster_reader import ClusterReader
 from nodewright.operator.admission.nodewrights import NodeWrightValidator
 from nodewright.operator.caches.informers import empty_stores
 from nodewright.operator.caches.snapshots import Catalog
+from tests.simulation.combined.events import merged
 from tests.simulation.combined.scenario import Spec
 from tests.simulation.hand import NODEWRIGHTS
 from tests.simulation.operators import NAMESPACE
@@ -74,6 +75,10 @@ class Kubectl:
                 self._world.hand.node(node, {"spec": {"taints": kept}})
             case ["delete", "job", "--namespace" | "-n", namespace, job] if namespace == NAMESPACE:
                 self._world.hand.delete_job(job)
+            case ["patch", "nodewright", name, "--type", "merge", "-p", patch]:
+                spec = merged(self._world.record.rollouts[name].spec, msgspec.json.decode(patch)["spec"])
+                if rejection := await self.apply(name, spec):
+                    raise CommandFailed(rejection)
             case ["uncordon", node]:
                 self._world.hand.cordon(node, on=False)
             case _:

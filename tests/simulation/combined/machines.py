@@ -122,6 +122,14 @@ class Machines(Ledger):
     def booted(self, host: Host) -> None:
         host.is_off, host.active_at = False, self._record.now
         host.ailments.pop("reboot", None)
+        self._world.loop.call_later(2, self._replace_ended_pods, host)
+
+    def _replace_ended_pods(self, host: Host) -> None:
+        """A graceful shutdown ends the DaemonSet's pod instead of leaving it to restart."""
+        pod = self._world.journal.workloads.get(f"kube-system/plugin-{host.name}")
+        if pod is not None and pod.finished:
+            self.remove_pod("plugin", host, "kube-system")
+            self.add_pod("plugin", host, "kube-system")
 
     # --- the ledger
 

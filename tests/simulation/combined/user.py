@@ -77,6 +77,8 @@ class User:
             spec = events.merged(rollout.spec, events.next_version(rollout.spec))
         elif self._remedy == "back" and "apply the earlier manifest" in text and world.scenario.installed:
             spec = events.merged(rollout.spec, {"packages": world.scenario.installed})
+            for command in re.findall(r"kubectl patch .*'", explanation["conditions"].get("EarlierVersions", "")):
+                await self._paste(rollout, command)
         else:
             return False
         world.act(f"the user applies driver {spec['packages']['driver']['version']}")

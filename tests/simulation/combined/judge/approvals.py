@@ -25,12 +25,7 @@ class Approvals(Check):
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
-        if (
-            began > rollout.health_edited_at
-            and host.disturbed_at == NEVER
-            and host.serves
-            and not rollout.missing(host)
-        ):
+        if began > rollout.health_edited_at and host.had_ordinary(change) and not rollout.missing(host):
             self._canaries[rollout].append(host)
         return ()
 
@@ -52,6 +47,25 @@ class Approvals(Check):
             yield f"GUA-5 unapproved: {start}, and no approval has followed the canary {names(canaries)}"
         elif rollout.approved_at < rollout.repackaged_at < max(begun[each] for each in canaries) - 30:
             yield f"GUA-5 other-image: {start} with an image or environment that no approval covers"
+
+    def time_passed(self) -> Problems:
+        record = self.record
+        for rollout in record.rollouts.values():
+            is_due = rollout.health and rollout.health.get("approveAfter") and rollout.approved_at < rollout.edited_at
+            is_plain = record.regrouped_at < rollout.edited_at == rollout.revised_at and not (
+                rollout.paused or "Stalled" in rollout.conditions
+            )
+            if is_due and is_plain and "nodewright approve" not in str(rollout.conditions):
+                for canary in self._canaries[rollout]:
+                    if record.compartment(rollout, canary) and self._others_wait(rollout, canary):
+                        yield f"GUA-7 unannounced: {canary.name} has passed, and no condition asks to approve"
+
+    def _others_wait(self, rollout: Rollout, canary: Host) -> bool:
+        peers = self.record.peers(rollout, canary)
+        is_quiet = all(not each.changes and self.record.known(each.active_at, after=60) for each in [canary, *peers])
+        return is_quiet and any(
+            each.disturbed_at == NEVER and rollout.selects(each) and rollout.missing(each) for each in peers
+        )
 
     def _first_batch(self, start: Start, strategy: Spec, peers: list[Host]) -> Problems:
         if any(each.get("topology", {}).get("together") for each in self.record.policies.values()):

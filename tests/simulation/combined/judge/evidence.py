@@ -1,7 +1,7 @@
 """GUA-4: missing, old or partial evidence is never a silent pass. What is reported as complete is on the host."""
 
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Rollout, seconds
+from tests.simulation.combined.judge.record import Change, Host, Rollout, seconds
 
 PROBE_INTERVAL = 30.0
 
@@ -17,7 +17,7 @@ class Evidence(Check):
         if not self._needs_proof(rollout, host, change) or rollout.missing(host):
             return
         yield from self._healthy(rollout, host, "complete")
-        soaks = host.disturbed_at == NEVER and host.serves and change.ran_at > rollout.edited_at
+        soaks = host.had_ordinary(change) and change.ran_at > rollout.edited_at
         soaked = self.record.now - (change.back_at or change.ran_at)
         if soaks and soaked < seconds(rollout.health.get("soak", "0s")) - 1 and not self.record.outages:
             yield f"GUA-4 unsoaked: {host.name} is complete after {soaked:.0f} s in service"

@@ -130,7 +130,7 @@ class Observer:
 
     def _start(self, rollout: Rollout, host: Host, *, disrupts: bool, served: bool) -> Change:
         record = self.record
-        change = host.changes.setdefault(rollout.name, Change(record.now, in_batch=False))
+        change = host.changes.setdefault(rollout.name, Change(record.now, host.is_new, in_batch=False))
         start = Start(rollout, host, joins=not change.in_batch, disrupts=disrupts and not change.may_disrupt)
         if start.joins or start.disrupts:
             change.started_at, change.in_batch, change.back_at = record.now, True, None

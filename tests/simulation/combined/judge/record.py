@@ -58,6 +58,7 @@ class Change:
     """The work of one NodeWright on one host, from its cordon or first stage until the node is reported complete."""
 
     started_at: float
+    was_new: bool
     begun_at: float | None = None
     """When the first stage began. From then on the node is unproven."""
     in_batch: bool = True
@@ -136,6 +137,10 @@ class Host:
 
     def cordoned_by(self, cr: str) -> bool:
         return self.cordoned and f"{KEY}/cordon_{cr}" in self.node.metadata.annotations
+
+    def had_ordinary(self, change: Change) -> bool:
+        """Whether the node served before the change and serves now, and nothing interfered in between."""
+        return self.serves and not change.was_new and self.disturbed_at <= change.started_at
 
     def reported(self, cr: str) -> str:
         return self.node.metadata.annotations.get(f"{KEY}/status_{cr}", "")

@@ -1,0 +1,144 @@
+"""Bugs to plant in the engine. Each names a history that shows it, and the kind of problem that must be reported."""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Any, NamedTuple
+from unittest import mock
+
+from msgspec.structs import replace
+
+from nodewright.api.calendar import Calendar
+from nodewright.cli.explain import earlier_versions
+from nodewright.engine.budgets import ledger, room
+from nodewright.engine.constraints import busy_nodes, pulls, windows
+from nodewright.engine.disruption import drain
+from nodewright.engine.health import approvals, failures, phases
+from nodewright.engine.health.checks import PASSES
+from nodewright.engine.plan import Engine
+from nodewright.engine.rollout import decisions
+from nodewright.engine.rollout.batch import Batch
+from nodewright.engine.steps import batches
+from nodewright.engine.writes import config_updates, workload_keys
+
+Bug = Callable[[], AbstractContextManager[object]]
+
+
+class Plant(NamedTuple):
+    history: str
+    kind: str
+    bug: Bug
+
+
+def _returns(owner: object, name: str, value: object) -> Bug:
+    return lambda: mock.patch.object(owner, name, return_value=value)
+
+
+def _wrapped(owner: object, name: str, wrapper: Callable[..., object]) -> Bug:
+    """The wrapper gets the real function as its first argument."""
+
+    def bug() -> AbstractContextManager[object]:
+        real = getattr(owner, name)
+
+        def changed(*arguments: Any, **options: Any) -> object:
+            return wrapper(real, *arguments, **options)
+
+        return mock.patch.object(owner, name, changed)
+
+    return bug
+
+
+def _opens_no_domain(take, self, names):
+    before = {policy: set(domains) for policy, domains in self.open.items()}
+    take(self, names)
+    self.open = before
+
+
+def _numbers_by_compartment(number, found, picked, order):
+    for name in picked:
+        number(found, [name], order)
+
+
+def _keeps_the_first_policy():
+    first = {}
+    return _wrapped(batches, "by_policy", lambda real, policy, *rest: real(first.setdefault(0, policy), *rest))()
+
+
+def _keeps_the_first_predecessors(real, self, snapshot, without=()):
+    return vars(self).setdefault(f"turn of {snapshot.cr.name}", real(self, snapshot, without))
+
+
+PLANTS = {
+    "one-node-too-many": Plant(
+        "case/new-version-while-all-soak",
+        "GUA-2 unavailable",
+        _wrapped(ledger, "ceiling", lambda real, *a, **k: real(*a, **k) + 1),
+    ),
+    "claims-open-no-domain": Plant(
+        "case/racks-one-at-a-time", "GUA-2 domains", _wrapped(room.Room, "take", _opens_no_domain)
+    ),
+    "barrier-holds-claimed-nodes": Plant(
+        "case/barrier-arrives", "GUA-6 stranded", _returns(batches, "claimed_from_here_on", frozenset())
+    ),
+    "window-ignored": Plant(
+        "case/superseded-between-windows", "GUA-2 window", _returns(windows, "is_disruptive", False)
+    ),
+    "freeze-ignored": Plant("plain/apply/freeze-begins", "GUA-2 freeze", _returns(Calendar, "freeze", None)),
+    "nothing-returned": Plant(
+        "case/freeze-during-a-blocked-drain",
+        "GUA-6 closing",
+        _wrapped(batches, "with_returns", lambda _, decided, *a, **k: decided),
+    ),
+    "checks-always-pass": Plant("guarded/harm/gpus", "GUA-4 passed-gpus", _returns(phases, "run_checks", PASSES)),
+    "deleted-nodes-forgotten": Plant(
+        "guarded/failed/node-deleted",
+        "GUA-3 halt",
+        _wrapped(
+            failures,
+            "_resumed",
+            lambda _, record, facts, __: replace(
+                record, failed={uid: each for uid, each in record.failed.items() if each.name in facts}
+            ),
+        ),
+    ),
+    "fix-held-at-the-gate": Plant(
+        "case/configuration-fixed",
+        "GUA-7 needs-a-person",
+        _returns(config_updates, "_waits_for", "a node has not finished"),
+    ),
+    "refilled-twice": Plant(
+        "case/rolling",
+        "GUA-1 budget-",
+        _wrapped(Batch, "_full", lambda real, self, more=0: real(self, more - self._common.rolling)),
+    ),
+    "pull-skipped": Plant(
+        "case/rolling",
+        "WRK-2 pull",
+        _wrapped(pulls, "_needs_pull", lambda real, situation, node: node.name != "n1" and real(situation, node)),
+    ),
+    "annotation-ignored": Plant("case/annotated-pod", "GUA-2 protected", _returns(drain, "annotated", ())),
+    "busy-node-cordoned": Plant("guarded/waiting/busy", "GUA-2 busy", _returns(busy_nodes, "defers", False)),
+    "no-autoscaler-protection": Plant(
+        "guarded/apply/delete", "WRK-9 autoscalers", _returns(workload_keys, "protection_changes", {})
+    ),
+    "numbers-by-compartment": Plant(
+        "case/compartments-renamed", "orders", _wrapped(decisions, "_number", _numbers_by_compartment)
+    ),
+    "old-policy-kept": Plant("case/compartments-renamed", "ROL-16 compartments", _keeps_the_first_policy),
+    "failures-free-their-places": Plant(
+        "plain/harm/fails-config", "GUA-1 budget-failed", _returns(Batch, "_used_up", None)
+    ),
+    "failures-free-a-strategy": Plant(
+        "case/failures-under-a-strategy", "GUA-1 budget-strategy", _returns(Batch, "_used_up", None)
+    ),
+    "approval-counts-again": Plant(
+        "case/approval-before-the-other-canary",
+        "GUA-5 unapproved",
+        _wrapped(approvals, "spend", lambda _, record, value: record),
+    ),
+    "way-back-is-rejected": Plant(
+        "case/way-back-of-an-uninstallable-package",
+        "GUA-7 advice-rejected",
+        _returns(earlier_versions, "_way_back", "apply the earlier manifest"),
+    ),
+    "stale-cache": Plant("plain/apply/predecessor", "cache ", _wrapped(Engine, "_turn", _keeps_the_first_predecessors)),
+}
