@@ -14,22 +14,21 @@ import logging
 import os
 import re
 import sys
-import time
-import traceback
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import asdict
+from itertools import chain, groupby
 from multiprocessing import get_context
 from pathlib import Path
 
 from controller_runtime.memory import THRESHOLDS
+from tests.simulation.combined.branches import played
 from tests.simulation.combined.cases import CASES
 from tests.simulation.combined.generator import draw
 from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.scenario import Combined
-from tests.simulation.combined.table import CELLS, cell
-from tests.simulation.combined.world import CombinedWorld
-from tests.simulation.world import Report, play
+from tests.simulation.combined.table import CELLS, MOMENTS, cell
+from tests.simulation.world import Report
 
 
 def main() -> int:
@@ -44,16 +43,17 @@ def main() -> int:
     arguments = parser.parse_args()
     if os.environ.get("PYTHONHASHSEED") != "0":
         os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})
-    names = [name for each in arguments.histories for name in _expand(each)][:: arguments.every]
+    names = list(dict.fromkeys(name for each in arguments.histories for name in _expand(each)))[:: arguments.every]
     if not names:
         parser.error("no history matches; a cell looks like plain/rebooting/taint")
     logging.disable(logging.CRITICAL)
     gc.set_threshold(*THRESHOLDS)
-    kinds, failed, spent = defaultdict(list), 0, 0.0
+    kinds, failed = defaultdict(list), 0
     bug = PLANTS[arguments.plant].bug if arguments.plant else contextlib.nullcontext
     with bug(), get_context("fork").Pool(arguments.processes) as pool:
-        for name, (report, seconds) in zip(names, pool.imap(_play, names), strict=True):
-            failed, spent = failed + report.failed, spent + seconds
+        rows = [list(row) for _, row in groupby(names, _row)]
+        for name, report in zip(names, chain.from_iterable(pool.imap(_play, rows)), strict=True):
+            failed += report.failed
             if len(names) == 1 or (arguments.tell and report.failed):
                 print(f"=== {name}", *_described(scenario_of(name)), *report.history, sep="\n")
             for problem in report.problems:
@@ -61,7 +61,7 @@ def main() -> int:
                 kinds[problem.partition(":")[0]].append(name)
     for kind, found in sorted(kinds.items()):
         print(f"{len(found):4} x {kind}: {' '.join(found[:6])}")
-    print(f"{failed} of {len(names)} histories failed ({spent:.1f} s of CPU)")
+    print(f"{failed} of {len(names)} histories failed ({sum(os.times()[:4]):.0f} s of CPU)")
     return 1 if failed else 0
 
 
@@ -83,13 +83,13 @@ def _expand(pattern: str) -> list[str]:
     )
 
 
-def _play(name: str) -> tuple[Report, float]:
-    begun = time.process_time()
-    try:
-        report = play(scenario_of(name), kind=CombinedWorld, stop_early=False)
-    except Exception:  # noqa: BLE001 - the other histories still run
-        report = Report(0, [f"crash: {traceback.format_exc(-4)}"])
-    return report, time.process_time() - begun
+def _row(name: str) -> str:
+    row = name.rpartition("/")[0]
+    return row if name in CELLS and row.partition("/")[2] in MOMENTS else name
+
+
+def _play(names: list[str]) -> list[Report]:
+    return played([scenario_of(name) for name in names])
 
 
 def _described(scenario: Combined) -> Iterator[str]:

@@ -92,10 +92,10 @@ class User:
         text = json.dumps(explanation)
         commands = re.findall(rf"kubectl nodewright resume {rollout.name}", text)
         for row in explanation["nodes"]:
-            accept = re.search(rf"kubectl nodewright health accept \S+ {row['node']}", row["releasedBy"])
+            accept = re.search(rf"kubectl nodewright health accept \S+ {row['node']}", json.dumps(row))
             if accept and self._remedy == "accept":
-                commands.append(accept[0])
-            else:
+                await self._paste(rollout, accept[0])
+            elif "health accept" not in row["command"]:  # this user repairs the node instead
                 commands += [row["command"], row["then"]]
         self._fix_causes(text)
         for command in dict.fromkeys(filter(None, commands)):

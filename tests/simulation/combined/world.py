@@ -192,9 +192,10 @@ class CombinedWorld(World):
             self.complain(f"silence: {self.storm.writes - before} writes with nothing to do")
 
     async def _happen(self) -> None:
-        for each in self.scenario.happenings:
-            host = await self._moment(each["moment"]) if "moment" in each else None
-            await asyncio.sleep(each["at"])
+        for planned in self.scenario.happenings:
+            host = await self._moment(planned["moment"]) if "moment" in planned else None
+            await asyncio.sleep(planned["at"])
+            each = self.choose(planned)
             host = self.record.hosts.get(each.get("node"), host)
             if host is None or host.gone_at is not None:
                 host = next(reversed(self.record.nodes()), None)
@@ -203,6 +204,10 @@ class CombinedWorld(World):
             elif host is not None:
                 self.act(f"{each['do']} ({host.name})")
                 self.meanwhile(EVENTS[each["do"]](self, host, each.get("seconds", LONG)))
+
+    def choose(self, happening: Spec) -> Spec:
+        """Return what happens now. `branches` overrides this."""
+        return happening
 
     async def _moment(self, name: str) -> Host | None:
         self._awaited[name] = self.loop.create_future()
