@@ -24,6 +24,7 @@ from typing import Final
 
 from nodewright.agent import durable, process
 from nodewright.agent.arguments import Interrupt
+from nodewright.agent.declared.contract import RESTORED_UNITS
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
@@ -138,6 +139,9 @@ class InterruptRun:
 
     def _restart_service(self, name: str, command: Sequence[str]) -> bool:
         pending, service = self._markers / f"{name}.pending", command[-1]
+        if service in self._environment.get(RESTORED_UNITS, "").split() and self._systemd.is_stopped(service):
+            self._output.say(f"{name}: {service} is not restarted, because the uninstall stopped or removed it")
+            return self._finish(name, command, 0)
         if not self._was_restarted(pending, service):
             durable.write(pending, f"{self._services_line}{self._invocation_id(service)}")
         else:

@@ -63,6 +63,11 @@ class Systemd:
             return 1
         return 0
 
+    def is_stopped(self, unit: str) -> bool:
+        """Whether the unit is gone, or is inactive without having failed."""
+        show = ("systemctl", "show", "--property=LoadState,ActiveState", "--", unit)
+        return self._is_running and not {"LoadState=not-found", "ActiveState=inactive"}.isdisjoint(self._ask(*show)[1])
+
     def log_status(self, unit: str) -> None:
         """Write the unit's status and its last log lines to the output."""
         if self._is_running:

@@ -32,6 +32,8 @@ _NAME: Final = r"\w[-\w.]{0,120}"
 _LONGEST_NAME: Final = 255
 _LONGEST_PATH: Final = 4096
 _LONGEST_ARGUMENTS: Final = 1024
+_MOST_COMPARED: Final = 256
+"""The search for conflicts compares lines and sysfs paths in pairs."""
 _MOST_BYTES: Final = 1024 * 1024
 
 
@@ -72,6 +74,9 @@ def host_faults(host: Host, path: str) -> Iterator[Fault]:
         yield Fault(child(path, "kernelArguments"), None, message)
     yield from _list(host.units, child(path, "units"), _unit)
     yield from _list(host.scripts, child(path, "scripts"), _script)
+    for name, count in (("lines", len(host.lines)), ("sysfs", len(host.sysfs))):
+        if count > _MOST_COMPARED:
+            yield Fault(child(path, name), None, f"has more than {_MOST_COMPARED} items; use whole files or wildcards")
     if sum(len(text.encode()) for text in host.configuration.values()) > _MOST_BYTES:
         yield Fault(path, None, "is larger than a ConfigMap (1 MiB); use contentFrom for large files")
 

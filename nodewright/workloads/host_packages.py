@@ -68,6 +68,13 @@ def assignment(
     return {"name": contract.VARIABLE, "value": json.dumps(asdict(value), sort_keys=True)}
 
 
+def restored_units(hosts: Iterable[Host], services: Iterable[str]) -> dict[str, str]:
+    """Return the variable that keeps an uninstall's interrupt from starting a unit that is gone or stopped (HST-4)."""
+    declared = {unit.name for host in hosts for unit in host.units}
+    names = [service for service in services if {service, f"{service}.service"} & declared]
+    return {"name": contract.RESTORED_UNITS, "value": " ".join(names)}
+
+
 def agreement(ours: Host, theirs: Host) -> str:
     """Return the digest of their declaration if one host can have both, or "" (HST-6)."""
     their_digest, their_items = _facts(theirs)

@@ -89,6 +89,10 @@ def interrupt_job(
         *agent_env(cr.name, cr.meta.uid, latest.name, package, latest.version, latest.generation, settings, reruns),
         *start_env(order, traceparent),
     ]
+    if stage.is_uninstall and cr.spec and (hosts := [each.host for each in cr.spec.packages.values() if each.host]):
+        from nodewright.workloads.host_packages import restored_units
+
+        env.append(restored_units(hosts, interrupt.services))
     boot_id = node.status.node_info.boot_id
     if interrupt.type is InterruptType.REBOOT:
         annotations[keys.BOOT_ID] = boot_id

@@ -25,6 +25,7 @@ class Need(StrEnum):
     AUDIT_LOG = "audit log"
     AUTHORISATION = "authorisation"
     BUILT_IN_SCHEMAS = "schemas of built-in kinds"
+    CEL_IN_MAPS = "CEL rules inside maps"
     DAEMON_SETS = "DaemonSet controller"
     FORGIVENESS = "forgiveness for what was stored before a rule"
     KUBECTL = "kubectl"

@@ -140,6 +140,8 @@ def test_unknown_fields_are_pruned_but_a_package_name_is_kept_for_admission_to_r
             "spec.nodeSelectors.matchExpressions[0].operator",
         ),
         ({"packages": {"tuning": {"image": "a/b"}}}, "spec.packages.tuning.version"),
+        ({"packages": {"tuning": {"version": "1.2.3"}}}, "spec.packages.tuning.image"),
+        (with_package(host={"files": [{"path": "/a", "mode": 420}]}), "spec.packages.tuning.host.files[0].mode"),
         (with_package(version="v1.2.3"), "spec.packages.tuning.version"),
         (with_package(image="org/tuning:1.2.3"), "spec.packages.tuning.image"),
         (with_package(containerSHA="sha256:00"), "spec.packages.tuning.containerSHA"),
@@ -154,6 +156,12 @@ def test_what_openapi_can_refuse_is_refused_without_webhooks(admin: Kubectl, spe
     """ADM-3 to ADM-16, as far as OpenAPI can say them."""
     message = refusal(admin, "NodeWright", spec)
     assert path in message.replace('Invalid value: "object": ', "Invalid value: ")  # older Kubernetes names the type
+
+
+@pytest.mark.needs("CEL rules inside maps")
+def test_a_package_cannot_have_both_image_and_host(admin: Kubectl) -> None:
+    """HST-1."""
+    assert "has both image and host" in refusal(admin, "NodeWright", with_package(host={}))
 
 
 def test_the_schema_tells_all_it_sees_at_once(admin: Kubectl) -> None:

@@ -9,6 +9,8 @@ FEATURE: Final = "host-packages/v1"
 """`nodewright-agent --supports FEATURE` exits with 0 if the agent knows this contract."""
 VARIABLE: Final = "NODEWRIGHT_HOST_PACKAGE"
 """The environment variable with the `Assignment` as JSON."""
+RESTORED_UNITS: Final = "NODEWRIGHT_RESTORED_UNITS"
+"""The environment variable that lists the services of an uninstall's interrupt that host packages declare."""
 
 
 @dataclass(frozen=True)

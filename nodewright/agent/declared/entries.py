@@ -85,7 +85,8 @@ def check_writable(machine: Machine, target: str) -> None:
         raise AgentError(f"{machine.name(parent)} is not a directory; choose another path")
     if os.statvfs(parent).f_flag & os.ST_RDONLY:
         raise OSError(errno.EROFS, os.strerror(errno.EROFS), str(path))
-    if not os.access(parent, os.W_OK):
+    # A user without privileges may compare the running system. An attempt to apply fails at the ledger.
+    if not os.access(parent, os.W_OK) and not (machine.host.is_this_one and os.geteuid() != 0):
         raise AgentError(f"{machine.name(parent)} is not writable; choose another path, or run as root")
     if path.is_file() and not path.is_symlink():
         if any(mount.point == path for mount in mounts.table()):

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Callable, Final
 
 from nodewright.agent.declared import (
+    containerd,
     files,
     kernel_arguments,
     kernel_modules,
@@ -45,6 +46,7 @@ _STORED: Final[tuple[type[Item], ...]] = (
     units.Enablement,
     units.Activity,
     scripts.Script,
+    containerd.Configuration,
 )
 TYPES: Final = {each.TYPE: each for each in _STORED}
 """The classes of items, by their names in the ledger."""
@@ -52,7 +54,8 @@ TYPES: Final = {each.TYPE: each for each in _STORED}
 
 def items_of(declaration: Mapping[str, Any]) -> list[Item]:
     """Return the items of a valid declaration, in their order of application."""
-    return [item for kind, items in KINDS.items() if kind in declaration for item in items(declaration[kind])]
+    found = [item for kind, items in KINDS.items() if kind in declaration for item in items(declaration[kind])]
+    return [*found, *containerd.checks(found)]
 
 
 def sources_of(declaration: Mapping[str, Any]) -> list[str]:

@@ -42,9 +42,10 @@ class Ledger:
 
     def save(self) -> None:
         """Write the ledger durably, if it has changed."""
-        if self._text() != self._saved:
-            self._make_private(_STATE)
-            text = self._text()
+        if (text := self._text()) != self._saved:
+            if not self._host.path(_STATE).is_dir():
+                self._make_private(_STATE)
+                text = self._text()  # it lists the new directories
             _write_private(self._host.path(_FILE), text.encode())
             self._saved = text
 
@@ -67,9 +68,10 @@ class Ledger:
 
     def make_directory(self, path: str) -> None:
         """Create a directory with its parents. `prune` removes them once they are empty."""
-        self._note_missing(path)
-        self.save()
-        durable.make_directory(self._host.path(path))
+        if not self._host.path(path).is_dir():
+            self._note_missing(path)
+            self.save()
+            durable.make_directory(self._host.path(path))
 
     def forget(self, key: str) -> None:
         """Drop the record of a restored item."""
@@ -93,6 +95,7 @@ class Ledger:
         owners = {owner for record in self.records.values() for owner in record.owners}
         self.declarations = {owner: each for owner, each in self.declarations.items() if owner in owners}
         if self.records or self.pending:
+            self.prune()
             self.save()
         elif self._host.path(DIRECTORY).exists():
             durable.remove_tree(self._host.path(_STATE))

@@ -18,14 +18,14 @@ from nodewright.agent.host import Host
 from nodewright.agent.output import Output
 
 UNITS: Final = "units"
-INITRAMFS: Final = "initramfs"
+INITRAMFS: Final = "kernelModules"
 _REFRESHES: Final = {
     UNITS: [("systemctl", "daemon-reload")],
     INITRAMFS: [("update-initramfs", "-u"), ("dracut", "--force")],
 }
 """The commands that make written files count. The first one that the host has is used."""
 
-_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _CLONE_NEWNS: Final = 0x20000
 _ERROR_LINES: Final = 4
 _SHORTEST_SECRET: Final = 4
@@ -81,7 +81,7 @@ class Machine:
 
     def has(self, program: str) -> bool:
         """Whether the host has the program."""
-        return any(self.path(f"{directory}/{program}").is_file() for directory in _PATH.split(":"))
+        return any(self.path(f"{directory}/{program}").is_file() for directory in PATH.split(":"))
 
     @property
     def runs_systemd(self) -> bool:
@@ -95,7 +95,7 @@ class Machine:
             try:
                 code = subprocess.call(
                     command,
-                    env={**self.environment, "PATH": _PATH, "LC_ALL": "C", **(environment or {})},
+                    env={**self.environment, "PATH": PATH, "LC_ALL": "C", **(environment or {})},
                     stdin=subprocess.DEVNULL,
                     stdout=out,
                     stderr=err,
@@ -127,7 +127,7 @@ class Machine:
             file.flush()
             code = process.run(
                 [*interpreter, f"/proc/{os.getpid()}/fd/{file.fileno()}"],
-                environment={"PATH": _PATH, **self.environment},
+                environment={"PATH": PATH, **self.environment},
                 root=self.host.root,
                 directory="/",
                 out=log,
@@ -160,7 +160,8 @@ class Machine:
             if self.live and name in self.ledger.pending:
                 for command in [each for each in _REFRESHES[name] if self.has(each[0])][:1]:
                     self.output.say(f"running {' '.join(command)}")
-                    self.run(*command)
+                    if (result := self.ask(*command)).code != 0:
+                        raise AgentError(f"{name}: {result.error()}")
                     self.flush()
                 self.ledger.pending.remove(name)
                 self.ledger.save()

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
 
 _SHELL: Final = ("/bin/sh", "-e")
 
@@ -38,7 +39,7 @@ class Script(Item):
                 raise NotYetError(f"{part} needs {program}, which the host lacks; change the #! line", program)
 
     def read(self, machine: Machine) -> Any:
-        return True
+        return {"succeeded": False}
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
         if "check" not in self.texts:
@@ -51,11 +52,17 @@ class Script(Item):
     def apply(self, machine: Machine, record: Record) -> None:
         machine.refresh()
         self._change(machine, record, "apply")
+        record.original["succeeded"] = True
         record.notes["ran"] = digest(self.texts["apply"])
 
     def restore(self, machine: Machine, record: Record) -> None:
-        if "undo" in self.texts:
-            self._change(machine, record, "undo")
+        try:
+            if "undo" in self.texts:
+                self._change(machine, record, "undo")
+        except AgentError as error:
+            if record.original["succeeded"]:
+                raise
+            machine.output.warn(f"{self.label}: {error}; ignored, because apply never succeeded")
 
     def removal(self, record: Record) -> Difference | None:
         return Difference(self.label, "run", "undone", needs_interrupt=True) if "undo" in self.texts else None

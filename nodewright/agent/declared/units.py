@@ -10,8 +10,9 @@ from typing import Any, Final
 
 from nodewright.agent.declared.files import File
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
-from nodewright.agent.declared.machine import UNITS, Machine
+from nodewright.agent.declared.machine import PATH, UNITS, Machine
 from nodewright.agent.errors import AgentError
+from nodewright.agent.systemd import Systemd
 
 NAME: Final = re.compile(
     r"\w[-\w:.\\]{0,120}(@[-\w:.\\]{0,100})?\.(service|socket|timer|mount|automount|swap|path|target|slice)", re.ASCII
@@ -158,7 +159,11 @@ class Activity(Item):
 
     def apply(self, machine: Machine, record: Record) -> None:
         machine.refresh([UNITS])
+        machine.ask("systemctl", "reset-failed", "--", self.target)  # a broken version may have hit the start limit
         machine.run("systemctl", "start" if self.started else "stop", "--", self.target)
+        if self.started and Systemd(machine.host.root, {"PATH": PATH}, machine.output).stays_up(self.target) != 0:
+            machine.ask("systemctl", "stop", "--", self.target)  # a retry could see it between two crashes
+            raise AgentError(f"the unit started, but did not stay up; see journalctl -u {self.target}")
         record.notes["boot"] = machine.host.boot_id() if self.started else ""  # systemd forgets an unused unit
 
     def restore(self, machine: Machine, record: Record) -> None:

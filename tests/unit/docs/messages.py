@@ -373,6 +373,7 @@ def host_packages() -> Iterator[Case]:
         host(lines=[{"path": "/etc/a", "match": "("}]),
         host(sysctls={"kernel.shmmax": 2**63, "vm.swappiness": "1\n"}, sysfs={"/sys/a": ""}),
         host(units=[{"name": "getty@.service", "enabled": True, "dropins": [{"name": "a.conf"}]}]),
+        host(sysfs={f"/sys/{number}": 1 for number in range(257)}),
         host(scripts=[{"name": "install", "check": ""}]),
     )
     yield from _spec("HST-6", host(files=[file], lines=[{"path": "/etc/a", "line": "b"}]))
