@@ -6,7 +6,7 @@ from typing import Final
 
 from nodewright.agent.declared.files import normalized
 from nodewright.agent.declared.sysctls import path_of
-from nodewright.api.host import Host, UnitState
+from nodewright.api.host import Host, Presence, UnitState
 from nodewright.api.shape import Fault, child, entry
 
 _SET_BY: Final = {
@@ -27,6 +27,7 @@ _READ_AT_START: Final = re.compile(
     r"|/var/lib/kubelet/(?!seccomp/)|/etc/systemd/system/"
 )
 _ESSENTIAL: Final = ("kubelet.service", "containerd.service", "crio.service")
+_ESSENTIAL_PACKAGES: Final = ("kubelet", "containerd", "containerd.io", "cri-o", "runc")
 
 
 def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fault]:
@@ -35,6 +36,11 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
         if setter := _SET_BY.get(path_of(key)):
             message = f"is also set by {setter} when it starts, so another value does not last; remove it here"
             yield Fault(entry(child(path, "sysctls"), key), None, message)
+    for index, package in enumerate(host.os_packages):
+        if package.name in _ESSENTIAL_PACKAGES and package.state is Presence.ABSENT:
+            yield Fault(
+                child(path, "osPackages", index), package.name, "is removed; a node that needs it can run no pods"
+            )
     for index, unit in enumerate(host.units):
         where = child(path, "units", index)
         if unit.name in _ESSENTIAL and (unit.state in (UnitState.STOPPED, UnitState.MASKED) or unit.enabled is False):

@@ -80,7 +80,7 @@ class Line(_InFile):
     match: str | None
     present: bool
     on_host: bool = field(default=False, compare=False)
-    """Whether `match` may be evaluated. In the operator, a slow expression would hold up every rollout."""
+    """Whether any `match` may be evaluated. In the operator, a slow expression would hold up every rollout."""
 
     @property
     def key(self) -> str:
@@ -92,7 +92,8 @@ class Line(_InFile):
         same_match = self.match is not None and self.match == other.match
         if same_match or (self.line is not None and self.line == other.line):
             return True
-        return self.on_host and (self._selects(other.line) or other._selects(self.line))
+        pairs = ((self, other.line), (other, self.line))
+        return any(item._selects(line) for item, line in pairs if self.on_host or _is_quick(item.match, line))
 
     def on(self, machine: Machine) -> Item:
         return _InFile.on(replace(self, on_host=True), machine)
@@ -184,6 +185,12 @@ class Line(_InFile):
             entries.back_up(machine, self.target, entry)
         content = "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
         entries.write(machine, self.target, replace(entry, content=content))
+
+
+def _is_quick(match: str | None, line: str | None) -> bool:
+    """Whether a search surely needs little backtracking: a short line, few choices, and no repeated group."""
+    choices = re.findall(r"\)?[*+?{|]", match or "")
+    return len(line or "") <= 120 and len(choices) <= 3 and not {")*", ")+", "){"} & set(choices)
 
 
 def _lines(entry: Entry) -> list[str]:

@@ -378,6 +378,7 @@ def host_packages() -> Iterator[Case]:
     )
     yield from _spec("HST-6", host(files=[file], lines=[{"path": "/etc/a", "line": "b"}]))
     yield from _warned(
+        host(osPackages=[{"name": "containerd", "state": "Absent"}]),
         host(sysctls={"kernel.panic": 0}, units=[{"name": "kubelet.service", "content": "a", "enabled": False}]),
         host(files=[{"path": "/etc/containerd/key", "content": "-----BEGIN PRIVATE KEY-----"}]),
     )

@@ -158,6 +158,14 @@ def test_lint_reports_a_conflict_if_both_can_select_one_node(selector, package, 
     assert ("package aa of NodeWright one" in run("lint", "-", documents=documents)[1]) is reported
 
 
+@pytest.mark.timeout(60)
+@pytest.mark.parametrize(("match", "code"), [("^a", 1), (r"^#?\s*a+:", 1), ("^b", 0), ("^(a+)+$", 0)])
+def test_lint_tries_a_match_on_other_declared_lines_unless_that_may_take_long(match, code):
+    """HST-6."""
+    lines = [{"path": "/a", "line": f"{'a' * 80}: 1"}, {"path": "/a", "line": "b", "match": match}]
+    assert run("lint", "-", documents=[manifest(tuning={"host": {"lines": lines}})])[0] == code
+
+
 def test_init_prints_a_host_package_unless_an_image_is_asked_for():
     assert yaml.safe_load(run("init")[1])["spec"]["packages"] == {"tuning": {"version": "1.0.0", **ONE}}
     text = run("init", "--image")[1]
