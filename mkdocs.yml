@@ -39,7 +39,7 @@ nav:
       - security.md
       - migration.md
   - Reference: [reference/fields.md, reference/metrics.md, reference/messages.md, reference/values.md]
-  - Contribute: [CONTRIBUTING.md, kubelets.md]
+  - Contribute: [CONTRIBUTING.md, design/testing.md]
   - Specification:
       - spec/README.md
       - spec/admission.md
