@@ -16,6 +16,7 @@ HEALTHY = {"daemon": "ExecStart=/bin/sleep infinity", "oneshot": "Type=oneshot\n
 def restart(quick, guest):
     def run(name, service):
         guest.write(f"/run/systemd/system/{name}.service", f"[Unit]\nStartLimitIntervalSec=0\n[Service]\n{service}\n")
+        guest.sh("systemctl daemon-reload")  # a retried interrupt does not repeat its own
         package = {"version": "1.0.0", "image": "unused", "interrupt": {"type": "service", "services": [name]}}
         return quick.stage("interrupt", name, package, check=False)
 
