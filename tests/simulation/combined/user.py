@@ -11,6 +11,7 @@ from tests.simulation.combined.judge.reasons import needs_stalled
 from tests.simulation.combined.judge.record import Rollout
 from tests.simulation.combined.kubectl import parse
 from tests.simulation.combined.scenario import MAIN, Spec
+from tests.simulation.hand import TAINT
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld
@@ -110,6 +111,10 @@ class User:
             if (has_failed or host.ailments or host.lost_labels) and re.search(rf"\b{host.name}\b", text):
                 world.act(f"the user repairs {host.name}")
                 world.machines.repair(host)
+            if host.tainted and host.gone_at is None and TAINT in text and "kubectl taint" not in text:
+                world.act(f"the user removes the taint of {host.name}")
+                world.machines.repair(host)
+                world.hand.untaint(host.name)
         if "PodDisruptionBudget" in text or "disruption budget" in text:
             world.act("the user deletes the PodDisruptionBudgets")
             events.remove_pdbs(world)

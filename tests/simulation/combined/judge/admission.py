@@ -2,15 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems, Start, names
-from tests.simulation.combined.judge.record import (
-    NEVER,
-    Host,
-    Record,
-    Rollout,
-    Run,
-    Spec,
-    ceiling,
-)
+from tests.simulation.combined.judge.record import NEVER, Host, Record, Rollout, Run, Spec, ceiling
 
 HOOK_INTERVAL = 30.0
 """The operator may rely on a hook's response for this long."""

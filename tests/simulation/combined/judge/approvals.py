@@ -38,15 +38,15 @@ class Approvals(Check):
             return
         if "strategy" in compartment and not any(each in begun for each in record.hosts.values()):
             yield from self._first_batch(start, compartment["strategy"], peers)
-        canaries = [each for each in self._canaries[rollout] if each in peers]
-        if not canaries or not rollout.health.get("approveAfter"):
-            return
-        if rollout.approved_at < min(
-            at for each, at in begun.items() if record.compartment(rollout, each) == compartment
-        ):
+        # Only a node that began with the current images and environment is a canary for them.
+        current = {
+            each: at
+            for each, at in begun.items()
+            if at >= rollout.repackaged_at and record.compartment(rollout, each) == compartment
+        }
+        canaries = [each for each in self._canaries[rollout] if each in current]
+        if canaries and rollout.health.get("approveAfter") and rollout.approved_at < min(current.values()):
             yield f"GUA-5 unapproved: {start}, and no approval has followed the canary {names(canaries)}"
-        elif rollout.approved_at < rollout.repackaged_at < max(begun[each] for each in canaries) - 30:
-            yield f"GUA-5 other-image: {start} with an image or environment that no approval covers"
 
     def time_passed(self) -> Problems:
         record = self.record

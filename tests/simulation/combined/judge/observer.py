@@ -53,10 +53,10 @@ class Observer:
         if manifest != (rollout.spec, rollout.paused, rollout.deleting):
             if rollout.spec.get("health") != spec(stored).get("health"):
                 rollout.health_edited_at = record.now
-            wanted, packages = rollout.wanted, rollout.spec["packages"]
+            wanted, images = rollout.wanted, _images(rollout)
             rollout.spec, rollout.paused, rollout.deleting = manifest
             rollout.edited_at = record.now
-            if packages != rollout.spec["packages"]:
+            if images != _images(rollout):
                 rollout.repackaged_at = record.now
             if wanted != rollout.wanted:
                 rollout.revised_at = record.now
@@ -139,6 +139,10 @@ class Observer:
             if served and record.sees(edited_at):
                 self.call("started", start)
         return change
+
+
+def _images(rollout: Rollout) -> dict[str, object]:
+    return {name: (each["image"], each.get("env")) for name, each in rollout.spec["packages"].items()}
 
 
 def _summary(rollout: Rollout) -> str:

@@ -2,13 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import (
-    NEVER,
-    Host,
-    Record,
-    Rollout,
-    Spec,
-)
+from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Spec
 
 ASKED_FOR = {"ApprovalRequired", "Paused", "Disabled", "Ignored", "Frozen", "BudgetZero"}
 UP_TO_OTHERS = {"Predecessor", "TaintNotTolerable", "DrainBlocked", "NodesBusy", "NonInterruptPodsRunning"}
@@ -31,14 +25,21 @@ class Reasons(Check):
     def __init__(self, record: Record) -> None:
         super().__init__(record)
         self._stalled: dict[Rollout, tuple[float, str]] = {}
+        self._lifted: dict[Rollout, tuple[float, str]] = {}
 
     def published(self, rollout: Rollout) -> Problems:
         if stalled := rollout.conditions.get("Stalled"):
             self._stalled.setdefault(rollout, (self.record.now, stalled["reason"]))
         elif rollout in self._stalled:
             since, reason = self._stalled.pop(rollout)
-            if self.record.acted_at <= since and self.record.known(since, after=5):
-                yield f"GUA-7 false-stall-{reason}: {rollout.name} was Stalled and continued by itself"
+            if self.record.known(since, after=5):
+                self._lifted[rollout] = since, reason
+        return ()
+
+    def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
+        since, reason = self._lifted.pop(rollout, (NEVER, ""))
+        if reason and self.record.acted_at <= since and "Stalled" not in rollout.conditions:
+            yield f"GUA-7 false-stall-{reason}: {rollout.name} was Stalled at {since:.0f}, and continued by itself"
 
     def explained(self, rollout: Rollout, explanation: Spec) -> Problems:
         reasons = {row["reason"] for row in explanation["nodes"]}

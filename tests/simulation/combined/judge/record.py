@@ -160,7 +160,7 @@ class Rollout:
     revised_at: float = NEVER
     """When `wanted` last changed."""
     repackaged_at: float = NEVER
-    """When anything under `packages` last changed."""
+    """When a package's image or environment last changed."""
     health_edited_at: float = NEVER
     approved_at: float = NEVER
     failed: dict[Host, float] = field(default_factory=dict)

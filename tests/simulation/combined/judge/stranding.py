@@ -2,14 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems, names
-from tests.simulation.combined.judge.record import (
-    NEVER,
-    Change,
-    Host,
-    Record,
-    Rollout,
-    Run,
-)
+from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
 
 IDLE = 420.0
 """Longer than any verification, soak or reboot confirmation in these histories."""
