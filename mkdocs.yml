@@ -21,6 +21,7 @@ nav:
       - rollouts.md
       - changes.md
       - interrupts.md
+      - drift.md
       - policies.md
       - maintenance.md
       - guarantees.md
@@ -52,6 +53,7 @@ nav:
       - spec/health.md
       - spec/hooks.md
       - spec/host.md
+      - spec/inspection.md
       - spec/interrupts.md
       - spec/jobs.md
       - spec/lifecycle.md
@@ -71,6 +73,7 @@ nav:
       - design/controllers.md
       - design/embedded.md
       - design/engine.md
+      - design/inspection.md
       - design/interrupts.md
       - design/migration.md
       - design/operator.md

@@ -71,6 +71,14 @@ groups:
         annotations:
           summary: "NodeWright {{ $labels.nodewright_name }} is in progress, but no node completed in 3 hours"
           runbook: docs/alerts.md#nodewrightnoprogress
+      - alert: NodeWrightDrifted
+        expr: max by (nodewright_name, result) (max_over_time(nodewright_drift_node_count[10m])) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Drift detection of {{ $labels.nodewright_name }} reports {{ $labels.result }} on {{ $value }} nodes"
+          runbook: docs/alerts.md#nodewrightdrifted
       - alert: NodeWrightMaintenanceNoRoom
         # A long rollout also uses the whole budget, so a policy with a node in progress is excluded.
         expr: >-

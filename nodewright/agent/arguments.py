@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from nodewright.agent import report
 from nodewright.agent.errors import UsageError
 from nodewright.agent.words import counted
 
@@ -31,6 +32,7 @@ INTERRUPT_TYPES: Final = ("node_restart", "service_restart", "restart_all_servic
 USAGE: Final = f"""\
 usage: nodewright-agent MODE ROOT_MOUNT COPY_DIR
        nodewright-agent interrupt ROOT_MOUNT COPY_DIR DATA
+       nodewright-agent inspect ROOT_MOUNT COPY_DIR
        nodewright-agent --version
        nodewright-agent --supports FEATURE
 MODE: {", ".join(STAGES)}, or one of these with {CHECK}
@@ -75,7 +77,7 @@ def parse(arguments: Sequence[str]) -> Invocation:
     if not arguments:
         raise UsageError("MODE is missing")
     mode, rest = arguments[0], list(arguments[1:])
-    if mode not in MODES and mode != INTERRUPT:
+    if mode not in (*MODES, INTERRUPT, report.MODE):
         raise UsageError(f"unknown mode {mode!r}")
     data: str | None = None
     if mode == INTERRUPT:

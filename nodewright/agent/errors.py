@@ -7,3 +7,7 @@ class UsageError(Exception):
 
 class AgentError(Exception):
     """A runtime error that the user can fix: exit code 1 (AGT-1)."""
+
+
+class InterruptNeededError(Exception):
+    """A stage on a node in service has found a difference that needs the package's interrupt (INS-8)."""

@@ -11,10 +11,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from nodewright.agent import __version__, config, mounts
+from nodewright.agent import __version__, config, mounts, report
 from nodewright.agent.arguments import USAGE, Invocation, parse
 from nodewright.agent.declared import contract
-from nodewright.agent.errors import AgentError, UsageError
+from nodewright.agent.errors import AgentError, InterruptNeededError, UsageError
 from nodewright.agent.host import Host, absolute
 from nodewright.agent.interrupts import InterruptRun
 from nodewright.agent.lock import Lock
@@ -57,11 +57,18 @@ def main(arguments: Sequence[str] | None = None, environment: Mapping[str, str] 
 
 def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdown) -> int:
     """Run the mode or interrupt that the command line asks for, and return the exit code."""
+    if invocation.mode == report.MODE:
+        from nodewright.agent import inspection
+
+        return inspection.run(invocation, environment)
     output = Output()
     tracer = Tracer(environment, __version__)
     _banner(output, invocation, environment)
     try:
         succeeded = _run(invocation, environment, tracer, shutdown)
+    except InterruptNeededError as error:
+        output.say(f"nothing was changed, because the node must be drained first: {error}")
+        return report.NEEDS_INTERRUPT
     except AgentError as error:
         output.warn(str(error))
         succeeded = False

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import errno
 import stat
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -84,6 +84,13 @@ class Mode:
                 self._finish()
             self._output.say(f"{self._mode}: done")
         return succeeded
+
+    def exit_codes(self, steps: Iterable[Step]) -> Iterator[tuple[Step, int]]:
+        """Run these steps without any flag or history, and yield each with its exit code (INS-1)."""
+        self._allow_exec()
+        for step in steps:
+            self._output.say(f"step {step.name}: running {step.path}")
+            yield step, self._run(step)
 
     def _allow_exec(self) -> None:
         directory = self._host.path(self._copy_dir)

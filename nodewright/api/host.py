@@ -165,6 +165,9 @@ class Host(Model):
         default=(), description="systemd units. Only the package's interrupt restarts a running unit."
     )
     scripts: tuple[Script, ...] = Field(default=(), description="Scripts, for what the other fields do not cover.")
+    reboot_when_required: bool | None = Field(
+        default=None, description="The host differs while its OS asks for a reboot. Needs a reboot interrupt."
+    )
 
     @cached_property
     def declaration(self) -> dict[str, Any]:

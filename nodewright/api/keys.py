@@ -47,6 +47,7 @@ URGENT_UNTIL: Final = f"{PREFIX}urgent-until"
 APPROVED: Final = f"{PREFIX}approved"
 RESUMED: Final = f"{PREFIX}resumed"
 RESUMED_AT: Final = f"{PREFIX}resumed-at"
+INSPECT_NOW: Final = f"{PREFIX}inspect-now"
 MIRRORED_FROM: Final = f"{PREFIX}mirrored-from"
 LEGACY_MIGRATED_AT: Final = f"{PREFIX}legacy-migrated-at"
 OPERATOR_VERSION: Final = f"{PREFIX}version"
@@ -76,6 +77,7 @@ DRAIN_BLOCKED_PREFIX: Final = f"{PREFIX}drainBlocked_"
 DRAIN_EVICTED_PREFIX: Final = f"{PREFIX}drainEvicted_"
 HEALTH_PREFIX: Final = f"{PREFIX}health_"
 HOLD_START_PREFIX: Final = f"{PREFIX}holdStart_"
+INSPECT_PREFIX: Final = f"{PREFIX}inspect_"
 PICK_PREFIX: Final = f"{PREFIX}pick_"
 PULL_PREFIX: Final = f"{PREFIX}pull_"
 WAIT_PREFIX: Final = f"{PREFIX}wait_"
@@ -90,6 +92,7 @@ PER_CR_PREFIXES: Final = (
     DRAIN_BLOCKED_PREFIX,
     DRAIN_EVICTED_PREFIX,
     HOLD_START_PREFIX,
+    INSPECT_PREFIX,
     PICK_PREFIX,
     PULL_PREFIX,
     WAIT_PREFIX,
@@ -164,6 +167,11 @@ def pull_key(cr: str) -> str:
     return PULL_PREFIX + cr
 
 
+def inspect_key(cr: str) -> str:
+    """Annotation with the results of the node's inspections, as JSON (INS-2)."""
+    return INSPECT_PREFIX + cr
+
+
 def pick_key(cr: str) -> str:
     """Annotation with the node's batch assignment, as JSON (ROL-13)."""
     return PICK_PREFIX + cr
@@ -202,6 +210,7 @@ LABEL_PACKAGE: Final = f"{PREFIX}package"
 LABEL_STAGE: Final = f"{PREFIX}stage"
 PULL_STAGE: Final = "pull"
 """The value of `LABEL_STAGE` on a Job that only pulls images, and on its pod (WRK-2)."""
+INSPECT_STAGE: Final = "inspect"
 LABEL_NODE: Final = f"{PREFIX}node"
 LABEL_GENERATION: Final = f"{PREFIX}generation"
 LABEL_INTERRUPT: Final = f"{PREFIX}interrupt"
@@ -228,6 +237,8 @@ REBOOT_NOT_CONFIRMED: Final = f"{PREFIX}reboot-not-confirmed"
 REBOOT_TIMED_OUT: Final = f"{PREFIX}reboot-timed-out"
 RUN: Final = f"{PREFIX}run"
 INPUTS: Final = f"{PREFIX}inputs"
+INSPECTED: Final = f"{PREFIX}inspected"
+"""On an inspection's Job: the names of its packages."""
 NODE_UID: Final = f"{PREFIX}node-uid"
 BOOT_ID: Final = f"{PREFIX}boot-id"
 UNPROVEN_FAILURES: Final = f"{PREFIX}unproven-failures"
@@ -269,6 +280,11 @@ def label_value(*parts: str) -> str:
 def is_pull(labels: Mapping[str, str]) -> bool:
     """Whether these labels belong to a Job that only pulls images, or to the pod of such a Job (WRK-2)."""
     return labels.get(LABEL_STAGE) == PULL_STAGE and LABEL_PACKAGE not in labels
+
+
+def is_auxiliary(labels: Mapping[str, str]) -> bool:
+    """Whether these labels belong to a Job that is not a stage, or to its pod: an image pull or an inspection."""
+    return labels.get(LABEL_STAGE) in (PULL_STAGE, INSPECT_STAGE) and LABEL_PACKAGE not in labels
 
 
 def is_label_value(value: str) -> bool:

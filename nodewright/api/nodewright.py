@@ -18,6 +18,7 @@ from nodewright.api.health import Health
 from nodewright.api.hooks import Hook
 from nodewright.api.host import Host
 from nodewright.api.images import IMAGE_PATTERN
+from nodewright.api.inspection import DriftDetection, InterruptPolicy
 from nodewright.api.quantities import Quantity
 from nodewright.api.selectors import LabelSelector, Matcher
 from nodewright.api.shape import Fault, Model, parse
@@ -193,6 +194,15 @@ class Package(Model):
         json_schema_extra={"pattern": CONTAINER_SHA_PATTERN},
     )
     interrupt: Interrupt | None = Field(default=None, description="Interrupt to run after the package is applied.")
+    interrupt_policy: InterruptPolicy | None = Field(
+        default=None,
+        description="Defaults to Always. With IfNeeded, a node that already runs as declared, or differs only in "
+        "sysctls, is not drained or interrupted. Only for host packages.",
+    )
+    drift_detection: DriftDetection | None = Field(
+        default=None,
+        description="Inspect complete nodes regularly. An image package's checks then run beside workloads.",
+    )
     depends_on: dict[str, str] = Field(
         default_factory=dict,
         description="Packages that must be complete on the node first, as a map of name to version.",
@@ -235,6 +245,16 @@ class Package(Model):
     @field_serializer("config_map", "config_interrupts", mode="wrap")
     def _as_written(self, value: object, serialize: SerializerFunctionWrapHandler) -> Any:
         return serialize(value) if self.host is None else {}
+
+    @property
+    def interrupts_if_needed(self) -> bool:
+        """Whether an inspection decides about the package's interrupt (INS-7)."""
+        return self.interrupt_policy is InterruptPolicy.IF_NEEDED and bool(self.host and self.interrupt)
+
+    @property
+    def reboots_when_required(self) -> bool:
+        """Whether the package has `host.rebootWhenRequired` (INS-9)."""
+        return self.host is not None and bool(self.host.reboot_when_required)
 
     @property
     def image_reference(self) -> str:

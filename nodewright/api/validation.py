@@ -23,6 +23,7 @@ from nodewright.api.graph import dependency_faults
 from nodewright.api.health_validation import health_faults
 from nodewright.api.hooks import When, hook_faults
 from nodewright.api.images import agent_image_faults, image_faults
+from nodewright.api.inspection_validation import inspection_faults
 from nodewright.api.keys import DEFAULT_COMPARTMENT, MAX_CR_NAME
 from nodewright.api.nodewright import (
     InterruptionBudget,
@@ -174,6 +175,7 @@ def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
         )
     if package.host is None:
         yield from _config_faults(package, path)
+    yield from inspection_faults(package, path)
     yield from environment_faults(package.env, child(path, "env"))
     if package.agent_image_override:
         yield from agent_image_faults(package.agent_image_override, child(path, "agentImageOverride"))

@@ -13,6 +13,7 @@ from typing import Final
 from nodewright.api.deployment_policy import DeploymentPolicySpec, PolicyDefault, StrategyKind
 from nodewright.api.health_validation import health_warnings
 from nodewright.api.hooks import hook_warnings, query_warnings
+from nodewright.api.inspection_validation import inspection_warnings
 from nodewright.api.instants import NOT_AN_INSTANT, parse_instant
 from nodewright.api.keys import GROUP, PREFIX, URGENT_UNTIL
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, Sequencing
@@ -121,6 +122,7 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
         message = f"can make drains for package {interrupted[0]} endless, because DaemonSets recreate evicted pods"
         yield Fault("spec.drainConfig.ignoreDaemonSets", False, message)
     for name, package in spec.packages.items():
+        yield from inspection_warnings(package, entry("spec.packages", name))
         yield from _package_warnings(package, entry("spec.packages", name), settings)
 
 

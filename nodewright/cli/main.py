@@ -14,6 +14,7 @@ import nodewright
 from nodewright.cli import streams
 from nodewright.cli.commands import (
     completion,
+    drift,
     health,
     host,
     lifecycle,
@@ -85,7 +86,20 @@ def application(*, with_operator: bool) -> typer.Typer:
     )
     overview.register(app)
     setup.register(app)
-    for each in (reading, lifecycle, health, nodes, packages, resets, migrate, completion, version, lint, simulate):
+    for each in (
+        reading,
+        drift,
+        lifecycle,
+        health,
+        nodes,
+        packages,
+        resets,
+        migrate,
+        completion,
+        version,
+        lint,
+        simulate,
+    ):
         each.register(app)
     playground.register(app)
     package_author.register(app)

@@ -32,6 +32,7 @@ from nodewright.simulator.made_nodes import MadeNodes, NodesError, make_nodes, r
 from nodewright.simulator.made_pods import MadePods, PodsError, make_pods, read_pods
 from nodewright.simulator.policy_nodes import parse_domains, policy_notes, with_policy_labels
 from nodewright.simulator.report import render
+from nodewright.simulator.simulated_hosts import HostRule, parse_host_rule
 from nodewright.simulator.simulation_run import Played, Request, play
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.words import counted, printable
@@ -196,15 +197,16 @@ def _request(options: Options, manifests: Manifests, later: tuple[Later, ...]) -
         maintenance={name: policy for each in all_of for name, policy in each.maintenance.items()},
     )
     nodes = _with_policies(options, _nodes(options, everything), everything)
-    rules, health_rules = _rules(options)
+    rules = _rules(options)
     return Request(
         manifests=manifests,
         nodes=nodes,
         pods=_with_busy(options, _pods(options, nodes), nodes, everything),
         later=later,
         start=_start(options, all_of),
-        rules=rules,
-        health_rules=health_rules,
+        rules=[each for each in rules if isinstance(each, Rule)],
+        health_rules=[each for each in rules if isinstance(each, HealthRule)],
+        host_rules=[each for each in rules if isinstance(each, HostRule)],
         seed=options.seed,
         durations=_durations(options),
         within=None if options.within_hours is None else options.within_hours * 3600.0,
@@ -288,14 +290,11 @@ def _with_busy(options: Options, pods: MadePods, nodes: MadeNodes, manifests: Ma
         raise UsageError(f"--busy: {error}") from error
 
 
-def _rules(options: Options) -> tuple[list[Rule], list[HealthRule]]:
+def _rules(options: Options) -> list[Rule | HealthRule | HostRule]:
     try:
-        parsed = [parse_health_rule(text) or parse_rule(text) for text in options.fail]
+        return [parse_health_rule(text) or parse_host_rule(text) or parse_rule(text) for text in options.fail]
     except ValueError as error:
         raise UsageError(f"--fail: {error}") from error
-    return [each for each in parsed if isinstance(each, Rule)], [
-        each for each in parsed if isinstance(each, HealthRule)
-    ]
 
 
 def _durations(options: Options) -> Durations:

@@ -26,6 +26,7 @@ from nodewright.engine.status.warnings import announce, config_held
 from nodewright.engine.steps.batches import read_batches
 from nodewright.engine.steps.configmaps import plan_configmaps
 from nodewright.engine.steps.evaluate import look_at_nodes, update_facts
+from nodewright.engine.steps.inspections import plan_inspections
 from nodewright.engine.steps.publish import pass_result, status_draft
 from nodewright.engine.steps.pulls import plan_pulls
 from nodewright.engine.steps.writes import plan_writes
@@ -93,6 +94,7 @@ class Engine:
             form=batches.form,
             revision=context.revision,
             health=review,
+            undecided=cache.inspections.undecided,
         )
         holds = apply_constraints(situation)
 
@@ -104,6 +106,7 @@ class Engine:
         tainting = (taints.only_taint(cache.selected[name].node) for name in untainted)
         writes = plan_writes(context, cache, nodes, decided, others=(*map(taints.let_go, leaving.plans), *tainting))
         pulls = plan_pulls(situation, holds, decided, cache)
+        inspections = plan_inspections(context, situation, holds, decided, cache, self._cache.inspections)
 
         # 5. Publish.
         warnings = (*leaving.stage_warnings, *pulls.warnings)
@@ -111,6 +114,7 @@ class Engine:
             pass_result(context, nodes, holds, decided, writes.outcomes, configmaps, leaving=warnings),
             foreign=cache.configmaps.foreign.reasons(cache.metadata_names),
             untainted=untainted,
+            drifted=frozenset(cache.inspections.drifted),
         )
         reopens = bool(configmaps.changes) and is_shown_complete(snapshot.cr)
         urgent = decided.urgent or decided.starting or reopens or nodes.rebooted or leaving.awaits_status
@@ -118,13 +122,14 @@ class Engine:
             *holds.deadlines,
             *writes.deadlines,
             *pulls.deadlines,
+            *inspections.deadlines,
             *leaving.deadlines(now),
             *nodes.checked.deadlines,
             configmaps.wake_at,
         )
         return Plan(
             configmaps=configmaps.writes + (review.writes if review is not None else ()),
-            nodes=pulls.merged(writes.plans),
+            nodes=inspections.merged(pulls.merged(writes.plans)),
             job_deletes=homeless_jobs(cache, snapshot),
             configmap_deletes=(*configmaps.deletes, *stale_metadata(cache, snapshot)),
             status=status_draft(result, urgent=urgent, at_once=decided.rises),
@@ -139,6 +144,7 @@ class Engine:
             checked=nodes.checked.nodes,
             health=None if review is None else review.record,
             demand=decided.demand,
+            drift=cache.inspections.counts(),
             hook_calls=holds.calls | nodes.checked.calls,
         )
 

@@ -41,6 +41,8 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     rerun_id: str = ""  # gives the Jobs of a rerun their own resource ID (SAF-8)
     force_steps: bool = False  # the agent also runs steps whose flags are on the host (SAF-8)
     before_config: msgspec.Raw | None = None  # the completed progress, until a changed configuration starts (GUA-3)
+    interrupt_needed: bool | None = None  # False: it runs undrained; True: its stage asked for the interrupt (INS-8)
+    repair_except: tuple[str, ...] | None = None  # set in a repair: the items that it leaves (INS-6)
     other: tuple[tuple[str, bytes], ...] = ()
 
     @property
@@ -62,6 +64,16 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
         """
         return self.begun or self.generation > 0
 
+    @property
+    def skips_interrupt(self) -> bool:
+        """Whether the package's stages run without cordon, drain and interrupt (INS-7)."""
+        return self.interrupt_needed is False and self.stage in (Stage.APPLY, Stage.UPGRADE, Stage.CONFIG)
+
+    @property
+    def is_repair(self) -> bool:
+        """Whether the stages run because of drift, and no edit has come since."""
+        return self.repair_except is not None and not self.config_keys and not self.stage.is_uninstall
+
     def at(self, stage: Stage, state: State) -> bool:
         """Whether the entry has this stage and state."""
         return self.stage is stage and self.state is state
@@ -80,7 +92,7 @@ _EMPTY: NodeState = {}
 _KNOWN = frozenset({
     "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
     "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
-    "forceSteps", "beforeConfig",
+    "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -169,6 +181,8 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
             upgrade_pending=known.get("upgradePending") is True,
             rerun_id=_text(known, "rerunId"),
             force_steps=known.get("forceSteps") is True,
+            interrupt_needed=known["interruptNeeded"] is not False if "interruptNeeded" in known else None,
+            repair_except=_texts(known, "repairExcept") if "repairExcept" in known else None,
             other=tuple((k, bytes(v)) for k, v in fields.items() if k not in _KNOWN),
         )
     except ValueError as error:
@@ -243,6 +257,10 @@ def to_fields(entry: Entry) -> dict[str, object]:
         fields["rerunId"] = entry.rerun_id
     if entry.force_steps:
         fields["forceSteps"] = True
+    if entry.interrupt_needed is not None:
+        fields["interruptNeeded"] = entry.interrupt_needed
+    if entry.repair_except is not None:
+        fields["repairExcept"] = list(entry.repair_except)
     for key, raw in entry.other:
         fields[key] = msgspec.Raw(raw)
     return fields

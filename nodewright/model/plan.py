@@ -94,3 +94,5 @@ class Plan:
     """
     demand: Demand = ()
     """The nodes that this NodeWright wants to start. Other NodeWrights must leave budget for them (BUD-9)."""
+    drift: Mapping[str, int] = field(default_factory=dict)
+    """The number of nodes for the results `differs` and `unknown`. Empty without `driftDetection` (INS-5)."""

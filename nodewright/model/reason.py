@@ -40,6 +40,7 @@ class Code(StrEnum):
     TOO_MANY_FAILURES = "TooManyFailures"  # HLT-7
     APPROVAL_REQUIRED = "ApprovalRequired"  # HLT-9
     PULLING = "PullingImages"  # WRK-2
+    INSPECTING = "Inspecting"  # INS-7
     HOOK_PENDING = "HookPending"  # HOK-3
     HOOK_DENIED = "HookDenied"  # HOK-7
     HOOK_UNAVAILABLE = "HookUnavailable"  # HOK-7

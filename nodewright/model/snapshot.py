@@ -134,6 +134,12 @@ class Objects(Protocol):
     def pods_on(self, cr: str, node: str) -> tuple[Pod, ...]:
         """Return the stage pods of a NodeWright on one node. `node` is the value of the pods' node label."""
 
+    def auxiliary_jobs(self, cr: str) -> tuple[Job, ...]:
+        """Return a NodeWright's Jobs that are not stages. `jobs_on` and `jobs_at` leave them out."""
+
+    def auxiliary_pods(self, cr: str) -> tuple[Pod, ...]:
+        """Return the pods of `auxiliary_jobs`. `pods_on` leaves them out."""
+
     def pull_jobs(self, cr: str) -> tuple[Job, ...]:
         """Return a NodeWright's image pull Jobs (WRK-2). `jobs_on` and `jobs_at` leave them out."""
 

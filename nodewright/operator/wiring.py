@@ -301,6 +301,7 @@ def _add_leading(
         gone=domain.forget,
         held=domain.hold,
         deferred=domain.defer,
+        drifted=domain.drift,
         pods=pods,
         gate=migration.gate,
         hooks=hooks if outside.calls_hooks else None,

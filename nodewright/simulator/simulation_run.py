@@ -33,6 +33,7 @@ from nodewright.simulator.made_pods import MadePods
 from nodewright.simulator.outcome import CrOutcome, Ending, Outcome, budget_outcomes, cr_outcome
 from nodewright.simulator.schedule import schedule_of
 from nodewright.simulator.simulated_health import SimulatedHealth, health_notes, resource_notes, with_resources
+from nodewright.simulator.simulated_hosts import HostRule, SimulatedHosts
 from nodewright.simulator.simulated_operator import real_operator
 from nodewright.simulator.simulated_warnings import AdmissionWarnings
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads
@@ -76,6 +77,7 @@ class Request:
     nodes: MadeNodes
     rules: Sequence[Rule] = ()
     health_rules: Sequence[HealthRule] = ()
+    host_rules: Sequence[HostRule] = ()
     seed: int = 0
     durations: Durations = field(default_factory=Durations)
     pods: MadePods = field(default_factory=MadePods)
@@ -211,6 +213,7 @@ class _Simulation:
             all_namespaces=bool(request.pods.pods),
         )
         self._health = SimulatedHealth(self._cluster, self._nodewrights, request.health_rules)
+        self._hosts = SimulatedHosts(self._nodewrights, request.host_rules, self._now)
         self._admission = AdmissionWarnings()
 
     def _now(self) -> float:
@@ -229,6 +232,8 @@ class _Simulation:
                 self._load_node(item)
             workloads = self._load_pods()
             await cluster.start(nodes=[name for name in nodes.names if name not in nodes.silent])
+            assert cluster.kubelets is not None
+            cluster.kubelets.host = self._hosts.decide
             if workloads is not None:
                 await asyncio.sleep(SETTLE_SECONDS)
             if self._request.start is not None:
@@ -309,6 +314,7 @@ class _Simulation:
     def _passed(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
         timeline, listener, now = self._timeline, self._listener, self._now()
         self._health.observe(cr, outcomes)
+        self._hosts.observe(cr, outcomes)
         news: list[tuple[str, Saying]] = []  # reported after all are recorded, since listeners count nodes
         for node, outcome in outcomes.items():
             pick = outcome.plan.pick
@@ -377,10 +383,14 @@ class _Simulation:
             self._read_compartments()
             self._listener.looked(now)
             self._cluster.server.expire_window(NODEWRIGHT)  # large statuses would otherwise pile up in the window
-            if not self._left and self._all_complete():
+            if not self._left and self._all_complete() and not self._hosts.is_pending():
                 return Ending.COMPLETE
             if within is not None and now >= within:
                 return Ending.TIME
+            if (drift := self._hosts.next_drift()) is not None and self._all_complete() and not self._openings:
+                opened = now
+                self._skip_to(drift)
+                continue
             opening = min((at for at in self._awaited() if at > now - LOOK_SECONDS), default=None)
             if opening is not None:
                 opened = opening
@@ -389,7 +399,7 @@ class _Simulation:
                 self._skip_to(self._request.later[-self._left].at)
             if self._left or opening is not None:
                 continue
-            still = now - timeline.changed_at
+            still = now - max(timeline.changed_at, self._hosts.found_at)
             if still > patience or (still > STILL_SECONDS and not self._something_runs()):
                 return Ending.STUCK
             if now - max(timeline.succeeded_at, opened) > max(NO_SUCCESS_SECONDS, patience):
@@ -440,7 +450,7 @@ class _Simulation:
 
     def _something_runs(self) -> bool:
         return any(
-            track.last.status == "in_progress" or track.last.code == Code.PULLING
+            track.last.status == "in_progress" or track.last.code in (Code.PULLING, Code.INSPECTING)
             for each in self._timeline.tracks.values()
             for track in each.values()
         )
@@ -475,7 +485,7 @@ class _Simulation:
             ),
             edits=tuple(self._timeline.edits),
             notes=self._request.notes,
-            warnings=tuple(dict.fromkeys(self._admission.found)),
+            warnings=(*dict.fromkeys(self._admission.found), *self._hosts.warnings()),
             assumed=self._request.durations.described(each.stage for cr in crs for each in cr.stages),
-            unused_rules=(*(rule.text for rule in unused), *self._health.never_applied()),
+            unused_rules=(*(rule.text for rule in unused), *self._health.never_applied(), *self._hosts.never_applied()),
         )

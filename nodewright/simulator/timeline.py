@@ -159,7 +159,7 @@ class Timeline:
         if entry.event is Event.REBOOT:
             self.reboots.append((at, entry.node))
             return None
-        if not entry.cr or entry.stage == keys.PULL_STAGE:  # a pull is not a stage; the node's reason shows it
+        if not entry.cr or entry.stage in (keys.PULL_STAGE, keys.INSPECT_STAGE):  # the node's reason shows these
             return None
         span = self._pods.get(entry.pod_uid)
         if span is None:

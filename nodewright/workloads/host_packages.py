@@ -55,7 +55,9 @@ def assignment(
     cr: CR, package: Package, entry: Entry, node: Node, crs: Iterable[CR], *, declaration: str, directory: str
 ) -> dict[str, str]:
     """Return the variable that tells the agent to run a host package. `declaration` is mounted in `directory`."""
-    follows = entry.stage is Stage.CONFIG and (entry.interrupt_pending or entry.config_keys)
+    follows = (
+        entry.stage is Stage.CONFIG and (entry.interrupt_pending or entry.config_keys) and not entry.skips_interrupt
+    )
     value = contract.Assignment(
         owner=f"{cr.name}/{entry.name}",
         version=entry.version,
@@ -64,6 +66,8 @@ def assignment(
         interrupt=package.interrupt.type.value if package.interrupt and follows else "",
         peers=_peers(_mounted(package, declaration), node, {each.name: each for each in (*crs, cr)}.values()),
         secret_variables=[each["name"] for each in package.env if "secretKeyRef" in each.get("valueFrom", {})],
+        undrained=entry.skips_interrupt,
+        repair_except=list(entry.repair_except or ()) if entry.is_repair else None,
     )
     return {"name": contract.VARIABLE, "value": json.dumps(asdict(value), sort_keys=True)}
 

@@ -144,7 +144,7 @@ class World:
                 raise AssertionError(f"Waited {within:.0f} s for {what}.\n{self._sight()}")
             time.sleep(0.3)
 
-    def plugin(self, *words: str) -> str:
+    def plugin(self, *words: str, timeout: float = 120) -> str:
         """`kubectl nodewright WORDS`."""
         environment = {
             **os.environ,
@@ -153,7 +153,7 @@ class World:
             "PYTHONPATH": str(Path(__file__).resolve().parents[2]),
         }
         command = [str(self.cluster.kubectl_program), "nodewright", *words]
-        done = subprocess.run(command, capture_output=True, text=True, check=False, env=environment, timeout=120)
+        done = subprocess.run(command, capture_output=True, text=True, check=False, env=environment, timeout=timeout)
         assert done.returncode == 0, f"{' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout
 

@@ -232,3 +232,17 @@ tests:
             exp_annotations:
               summary: "MaintenancePolicy stuck has had no budget left for 24 hours"
               runbook: docs/alerts.md#nodewrightmaintenancenoroom
+  - name: drift alerts unless it is repaired within an hour
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_drift_node_count{nodewright_name="kept",result="differs"}', values: "2x90"}
+      - {series: 'nodewright_drift_node_count{nodewright_name="repaired",result="differs"}', values: "2x20 0x70"}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: NodeWrightDrifted}
+      - eval_time: 80m
+        alertname: NodeWrightDrifted
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: kept, result: differs}
+            exp_annotations:
+              summary: "Drift detection of kept reports differs on 2 nodes"
+              runbook: docs/alerts.md#nodewrightdrifted

@@ -7,7 +7,7 @@ write. Changes that occur while the pod's previous write is in progress are merg
 import asyncio
 import functools
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 
 from controller_runtime.cache import Change, Informer
@@ -32,7 +32,7 @@ from controller_runtime.testing.kubelets.reboots import Reboots, persist
 from controller_runtime.testing.kubelets.timers import Timers
 from controller_runtime.testing.kubelets.timing import Cause, Timing
 from controller_runtime.testing.ledger import Entry, Event, Ledger
-from controller_runtime.testing.rules import AWAITED_SHUTDOWNS, Rule, RuleSet
+from controller_runtime.testing.rules import AWAITED_SHUTDOWNS, Outcome, Rule, RuleSet, Step
 from controller_runtime.transport import ApiError, Client, TransportError
 
 WRITERS = 16
@@ -77,6 +77,8 @@ class Kubelets:
         self._timing = timing or Timing()
         self._every_status = every_status
         self._rules = RuleSet(tuple(rules))
+        self.host: Callable[[Step], Outcome | None] = lambda _step: None
+        """Decides about a container that no rule matches, from the simulated state of its host."""
         self.ledger = ledger or Ledger()
         self._loop = asyncio.get_running_loop()
         self._offset = clock.now().timestamp() - self._loop.time()
@@ -256,7 +258,7 @@ class Kubelets:
         earlier = self._attempts.get(key, 0)
         run = PodRun(
             pod,
-            decide=self._rules.decide,
+            decide=lambda step: self._rules.decide(step) or self.host(step),
             record=self._record,
             timing=self._timing,
             earlier_attempts=earlier,

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from controller_runtime.testing.kubelets.container_run import ContainerRun, Phase, Termination
 from controller_runtime.testing.kubelets.images import NodeImages, is_image
 from controller_runtime.testing.kubelets.pod_view import (
+    INSPECT,
     PULL,
     Container,
     LivePod,
@@ -240,6 +241,8 @@ class PodRun:
         if labels.stage == PULL and run is not None:  # a rule about a package's image applies to its container here
             package, version = pulled_package(name), run.spec.image.rpartition(":")[2]
             first = bool(package)
+        elif labels.stage == INSPECT:
+            package = name.rpartition("-")[0]
         return Step(
             node=pod.spec.node_name,
             pod=pod.metadata.name,
@@ -250,7 +253,7 @@ class PodRun:
             stage=labels.stage,
             container=name,
             attempt=attempt,
-            work=name == self._work,
+            work=name.endswith("-check") if labels.stage == INSPECT else name == self._work,
             first=first,
             reboots=run is not None and self._reboots(run),
         )

@@ -19,6 +19,8 @@ CONFIG_MAP = Resource(group="", version="v1", plural="configmaps", kind="ConfigM
 PREFIX = "nodewright.nvidia.com/"
 PULL = "pull"
 """The stage name of a pod that only pulls images (WRK-2)."""
+INSPECT = "inspect"
+"""The stage name of a pod that inspects a host, with the containers `<package>-init` and `<package>-check`."""
 
 
 class VolumeMount(msgspec.Struct, frozen=True, gc=False):

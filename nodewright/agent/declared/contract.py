@@ -27,3 +27,7 @@ class Assignment:
     """The type of the interrupt that follows the stage, if any."""
     peers: dict[str, str] = field(default_factory=dict)
     secret_variables: list[str] = field(default_factory=list)
+    undrained: bool = False
+    """The package's interrupt is skipped, so the stage may change nothing that needs it (INS-8)."""
+    repair_except: list[str] | None = None
+    """In a repair, the items to leave as they are (INS-6)."""

@@ -111,7 +111,7 @@ class File(Item):
 
     def _difference(self, before: str, after: str) -> Difference:
         named = "" if self.target in self.label else f"{self.target} "
-        return Difference(self.label, named + before, after, needs_interrupt=not self.for_boot)
+        return Difference(self.label, named + before, after, needs_interrupt=not self.for_boot, is_live=self.for_boot)
 
     def _content(self, machine: Machine) -> bytes | None:
         if not self.source:

@@ -26,6 +26,8 @@ class Difference:
     """Whether the change may take effect only with the package's interrupt."""
     awaits: str = ""
     """What can still remove the difference after `apply`: `reboot`, any `interrupt`, or nothing."""
+    is_live: bool = field(default=False, compare=False)
+    """The running system is as declared, and only what makes it survive a reboot differs (INS-7)."""
 
     def __str__(self) -> str:
         return f"{self.item}: {self.before} -> {self.after}"

@@ -40,8 +40,15 @@ class _Arguments(Item):
         for where, found, awaits in (("the boot entry", boot_entry, ""), ("the running kernel", running, "reboot")):
             if not _contains(found, wanted):
                 before = f"{' '.join(_named(found, _names(wanted))) or 'not set'} in {where}"
-                return Difference(self.label, before, self.target, needs_interrupt=True, awaits=awaits)
+                return Difference(
+                    self.label, before, self.target, needs_interrupt=True, awaits=awaits, is_live=self._is_live(machine)
+                )
         return None
+
+    def _is_live(self, machine: Machine) -> bool:
+        """Whether the running kernel has the arguments, and no later one overrides them."""
+        wanted = self.target.split()
+        return _named(machine.text("/proc/cmdline").split(), _names(wanted))[-len(wanted) :] == wanted
 
     def removal(self, record: Record) -> Difference | None:
         return Difference(self.label, self.target, "removed", needs_interrupt=True)
@@ -78,7 +85,7 @@ class GrubArguments(_Arguments):
     def compare(self, machine: Machine, record: Record) -> Difference | None:
         found = self._compare(machine, self._boot_entry(machine)) if machine.live else None
         if (found is None or found.awaits) and (file := self._file.compare(machine, record)):
-            return replace(file, after=self.target)
+            return replace(file, after=self.target, is_live=self._is_live(machine))
         return found
 
     def apply(self, machine: Machine, record: Record) -> None:

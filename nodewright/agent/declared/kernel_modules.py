@@ -28,7 +28,13 @@ def items(declared: Sequence[Mapping[str, Any]]) -> Iterator[Item]:
             rules = f"{HEADER}blacklist {name}\ninstall {name} /bin/false\n"
         elif each.get("parameters"):
             rules = f"{HEADER}options {name} {' '.join(each['parameters'])}\n"
-        yield File(label, f"/etc/modprobe.d/{_OURS}{name}.conf", rules, refresh=INITRAMFS)
+        yield File(
+            label,
+            f"/etc/modprobe.d/{_OURS}{name}.conf",
+            rules,
+            refresh=INITRAMFS,
+            for_boot=each.get("state") == "Blocked",
+        )
     for label, name, each in named:
         loaded = each.get("state") != "Blocked"
         yield Module(label, name, loaded)

@@ -18,6 +18,7 @@ from nodewright.agent.declared import (
     units,
 )
 from nodewright.agent.declared.item import Item
+from nodewright.agent.report import REBOOT_ITEM
 
 KINDS: Final[Mapping[str, Callable[[Any], Iterable[Item]]]] = {
     "osPackages": os_packages.items,
@@ -29,6 +30,7 @@ KINDS: Final[Mapping[str, Callable[[Any], Iterable[Item]]]] = {
     "kernelArguments": kernel_arguments.items,
     "units": units.items,
     "scripts": scripts.items,
+    REBOOT_ITEM: lambda _: (),  # see `reboot_required`
 }
 
 _STORED: Final[tuple[type[Item], ...]] = (

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Callable
 
 from nodewright.agent import mounts
+from nodewright.agent.declared import reboot_required
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
@@ -19,6 +20,7 @@ from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.lock import alone
 from nodewright.agent.output import Output
+from nodewright.agent.report import REBOOT_ITEM
 
 
 @dataclass
@@ -55,6 +57,9 @@ class HostPackage:
     The value is the digest of the package's current declaration if that is known to agree with this one, or "".
     """
     stopping: Callable[[], bool] = lambda: False
+    leaves: Callable[[str], bool] = lambda _label: False
+    """Whether to skip an item, because a repair must not put it back (INS-6)."""
+    before_change: Callable[[Difference], None] = lambda _difference: None
 
     def compare(self) -> Comparison:
         """Return what `apply` would change. Writes nothing. Raises AgentError if `apply` would reject the host."""
@@ -67,6 +72,8 @@ class HostPackage:
         for item in items:
             if not self._skips(item, result) and (difference := self._preview(item)):
                 result.differences.append(difference)
+        if REBOOT_ITEM in self.declaration and not self.leaves(REBOOT_ITEM):
+            result.differences += filter(None, [reboot_required.compare(self.machine)])
         return result
 
     def apply(self) -> Comparison:
@@ -95,6 +102,8 @@ class HostPackage:
         """Raise AgentError for each difference that the coming interrupt cannot remove."""
         problems = []
         for each in self.compare().differences:
+            if each.item == REBOOT_ITEM:
+                continue  # a request that survives its reboot is reported as drift (INS-9)
             if interrupt and each.awaits in (interrupt, "interrupt"):
                 self.machine.output.say(f"{each} (after the interrupt)")
             else:
@@ -155,7 +164,7 @@ class HostPackage:
         """Check every item before the first write (HST-5)."""
         restored = [each for each in leaving if self._is_restored(each)]
         for position, item in enumerate(items):
-            if item.skipped(self.machine):
+            if item.skipped(self.machine) or self.leaves(item.label):
                 continue
             with self._naming(item):
                 try:
@@ -211,7 +220,7 @@ class HostPackage:
                 machine.ledger.save()
 
     def _skips(self, item: Item, result: Comparison) -> bool:
-        if reason := item.skipped(self.machine):
+        if reason := "it is only reported" if self.leaves(item.label) else item.skipped(self.machine):
             result.skipped[item.label] = reason
         return bool(reason)
 
@@ -221,6 +230,7 @@ class HostPackage:
 
     def _report(self, difference: Difference | None, result: Comparison) -> None:
         if difference is not None:
+            self.before_change(difference)
             result.differences.append(difference)
             self.machine.output.say(str(difference))
 

@@ -5,23 +5,27 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Mapping
-from dataclasses import fields
+from dataclasses import fields, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from nodewright.agent import durable
 from nodewright.agent.arguments import Invocation
+from nodewright.agent.declared import drift
 from nodewright.agent.declared.contract import VARIABLE, Assignment
 from nodewright.agent.declared.files import SECRET
 from nodewright.agent.declared.item import digest
-from nodewright.agent.declared.kinds import KINDS, sources_of
+from nodewright.agent.declared.kinds import KINDS, TYPES, sources_of
+from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import HostPackage, locked
 from nodewright.agent.declared.scripts import Script
-from nodewright.agent.errors import AgentError
+from nodewright.agent.errors import AgentError, InterruptNeededError
 from nodewright.agent.host import Host
 from nodewright.agent.interrupts import begin_anew
 from nodewright.agent.output import Output
+from nodewright.agent.report import Options, Report, clipped
 from nodewright.agent.settings import Settings
 from nodewright.agent.shutdown import Shutdown
 
@@ -32,8 +36,7 @@ _LONGEST_MESSAGE: Final = 1000
 def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdown) -> bool:
     """Run the mode and return whether it succeeded. The operator shows the error from the termination message."""
     settings, host = Settings.from_environment(environment), Host(invocation.root_mount)
-    given = json.loads(environment[VARIABLE])
-    assignment = Assignment(**{each.name: given[each.name] for each in fields(Assignment) if each.name in given})
+    assignment = _assignment(environment)
     output = Output.of_package(host, settings, assignment.owner.partition("/")[2], assignment.version)
     with output.log_of(invocation.mode):
         try:
@@ -41,8 +44,7 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
             declaration = _declaration(invocation, assignment)
             if declaration is not None:
                 sources = _sources(assignment, declaration)
-                secrets = [environment.get(name, "") for name in assignment.secret_variables]
-                secrets += [v.decode("utf-8", "replace") for k, v in sources.items() if v and k.startswith(SECRET)]
+                secrets = _secrets(assignment, environment, sources)
                 if invocation.stage != "config":
                     sources = {}  # a source may have changed since the file was written
                 with locked(host, output) as ledger:
@@ -50,7 +52,7 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
                     package = HostPackage(
                         machine, assignment.owner, declaration, assignment.peers, lambda: shutdown.requested
                     )
-                    _run_mode(invocation, package, assignment.interrupt, force=settings.always_run)
+                    _run_mode(invocation, _limited(package, assignment), assignment, force=settings.always_run)
         except (AgentError, OSError) as error:
             output.warn(str(error))
             with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
@@ -58,6 +60,37 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
             return False
         output.say(f"{invocation.mode}: done")
     return True
+
+
+def inspect(invocation: Invocation, environment: Mapping[str, str], options: Options, output: Output) -> Report:
+    """Compare the package with the host (INS-1)."""
+    assignment, host = _assignment(environment), Host(invocation.root_mount)
+    declaration = _declaration(invocation, assignment)
+    if declaration is None:
+        raise AgentError("the package's ConfigMap has no declaration yet")
+    sources = _sources(assignment, declaration)
+    secrets = _secrets(assignment, environment, sources)
+    machine = Machine(host, Ledger(host, TYPES), output, True, environment, sources, secrets, options.run_checks)
+    package = HostPackage(machine, assignment.owner, declaration, assignment.peers)
+    return drift.report_of(package, show_content=options.show_content)
+
+
+def _assignment(environment: Mapping[str, str]) -> Assignment:
+    given = json.loads(environment[VARIABLE])
+    return Assignment(**{each.name: given[each.name] for each in fields(Assignment) if each.name in given})
+
+
+def _secrets(assignment: Assignment, environment: Mapping[str, str], sources: Mapping[str, bytes | None]) -> list[str]:
+    secrets = [environment.get(name, "") for name in assignment.secret_variables]
+    return secrets + [v.decode("utf-8", "replace") for k, v in sources.items() if v and k.startswith(SECRET)]
+
+
+def _limited(package: HostPackage, assignment: Assignment) -> HostPackage:
+    """Return the package without the items that a repair must leave."""
+    if assignment.repair_except is None:
+        return package
+    left = {*assignment.repair_except, *map(clipped, drift.changed_sources(package))}
+    return replace(package, leaves=lambda label: clipped(label) in left)
 
 
 def _prepare_interrupt(invocation: Invocation, host: Host, settings: Settings) -> None:
@@ -85,13 +118,27 @@ def _sources(assignment: Assignment, declaration: Mapping[str, Any]) -> dict[str
     return {source: path.read_bytes() if path.is_file() else None for source, path in paths.items()}
 
 
-def _run_mode(invocation: Invocation, package: HostPackage, interrupt: str, *, force: bool) -> None:
+def _run_mode(invocation: Invocation, package: HostPackage, assignment: Assignment, *, force: bool) -> None:
     if invocation.is_check:
-        package.verify(interrupt)
+        # An inspection follows a repair. Without an interrupt, what differs again is only reported (INS-6).
+        if assignment.repair_except is None or assignment.interrupt or invocation.stage != "config":
+            package.verify(assignment.interrupt)
     elif invocation.stage == "post-interrupt":
+        drift.forget_interrupt(package)
         package.resume()
     else:
-        for record in package.machine.ledger.records.values() if force else ():
-            if isinstance(record.item, Script) and package.owner in record.owners:
-                record.notes.clear()
-        package.apply()
+        _apply(package, assignment, force=force)
+
+
+def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> None:
+    for record in package.machine.ledger.records.values() if force else ():
+        if isinstance(record.item, Script) and package.owner in record.owners:
+            record.notes.clear()
+    if assignment.undrained and (items := [each.item for each in drift.report_of(package).changes if each.interrupt]):
+        raise InterruptNeededError(", ".join(items))
+    if assignment.interrupt:
+        package = replace(package, before_change=partial(drift.await_interrupt, package))
+    else:
+        drift.forget_interrupt(package)
+    package.apply()
+    drift.note_sources(package)

@@ -165,7 +165,7 @@ async def look(session: Session, name: str, proposed: NodeWrightSpec | None = No
                 f"cannot list MaintenancePolicies, so their budgets and windows are ignored: {error.message}"
             )
 
-    settings = await _settings(session, namespace)
+    settings = await operator_settings(session, namespace)
     await asyncio.gather(
         fill_needed(stores.nodewrights, resources.NODEWRIGHT),
         fill_needed(stores.policies, resources.DEPLOYMENT_POLICY),
@@ -287,7 +287,7 @@ def _refused_evictions(cr: str, nodes: Any, now: float) -> dict[WriteKey, Answer
     return refused
 
 
-async def _settings(session: Session, namespace: str) -> PlanSettings:
+async def operator_settings(session: Session, namespace: str) -> PlanSettings:
     """Return the operator's settings from its Deployment, or the defaults.
 
     If a setting may differ from the result, the agent image is unknown, so that no Job counts as outdated by a guess.

@@ -78,6 +78,23 @@ def plan(
 def diff(
     context: typer.Context,
     files: Manifests,
+    hosts: Annotated[
+        bool, typer.Option("--hosts", help="Show what host packages would change, by inspecting up to 20 nodes.")
+    ] = False,
+    everywhere: Annotated[bool, typer.Option("--all", help="With --hosts, inspect every selected node.")] = False,
+    nodes: Annotated[
+        list[str] | None,
+        typer.Option("--node", metavar="NODE|REGEX", help="With --hosts, inspect these nodes. Repeatable."),
+    ] = None,
+    show_content: Annotated[
+        bool, typer.Option("--show-content", help="With --hosts, show how files differ, except those from Secrets.")
+    ] = False,
+    run_checks: Annotated[
+        bool, typer.Option("--run-checks", help="With --hosts, run the checks of scripts as root on the nodes.")
+    ] = False,
+    agent_image: Annotated[
+        str, typer.Option(metavar="IMAGE", help="With --hosts, the agent to run. Default: the operator's.")
+    ] = "",
 ) -> None:
     """Compare a manifest with the cluster. Shows the changed fields, and which stages would run on which nodes.
 
@@ -85,8 +102,17 @@ def diff(
     """
     from nodewright.cli.cluster.session import run
     from nodewright.cli.preview import diff as difference
+    from nodewright.cli.preview import hosts as on_hosts
 
-    run(flags_of(context), lambda session: difference.show(session, files))
+    choice = on_hosts.Choice(everywhere, tuple(nodes or ()), show_content, run_checks, agent_image)
+    if everywhere and nodes:
+        raise typer.BadParameter("it cannot be used with --node; remove one of them", param_hint="--all")
+    if hosts:
+        run(flags_of(context), lambda session: on_hosts.show(session, files, choice))
+    elif choice != on_hosts.Choice():
+        raise typer.BadParameter("--all, --node, --show-content, --run-checks and --agent-image need --hosts")
+    else:
+        run(flags_of(context), lambda session: difference.show(session, files))
 
 
 def watch(

@@ -24,9 +24,11 @@ from nodewright.cli.explain.refusals import refusals
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Printer, Table
 from nodewright.cli.progress.watch import View
+from nodewright.engine.status.conditions import condition_of
 from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.reason import Code
 from nodewright.operator.caches import api_resources as resources
+from nodewright.operator.caches.stored_status import PublishedStatus
 from nodewright.words import counted, shortened
 
 _COLUMNS: Final = (
@@ -91,6 +93,9 @@ async def _rollout(session: Session, cr: NodeWrightObject) -> _Rollout:
         parsed = sight.cr(view.name)
         if parsed is not None:
             reasons = _reasons(explain(sight, parsed, None, await refusals(session, view.name, sight.now)))
+    drifted = condition_of(PublishedStatus(cr.status), "Drifted")
+    if drifted.get("status") == "True" and all(each.code != "Drifted" for each in reasons):
+        reasons = [*reasons, _Reason("Drifted", str(drifted.get("message", "")))]
     return _Rollout(view, spec.priority, spec.deployment_policy, deleting, reasons)
 
 

@@ -49,6 +49,9 @@ class Foreseen:
     together: frozenset[str] = frozenset()
     """The nodes that a MaintenancePolicy with `topology.together` selects."""
     host_packages: frozenset[str] = frozenset()
+    if_needed: Sequence[str] = ()
+    """The packages whose interrupt depends on an inspection. The plan assumes that every node needs it."""
+    inspections_per_day: int = 0
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -70,6 +73,8 @@ class Foreseen:
             "hooks": [{"name": each.name, "when": each.when, "endpoint": each.endpoint} for each in self.hooks],
             "pacing": self.pacing.value,
             "prePullImages": self.pre_pulls,
+            "interruptsIfNeeded": list(self.if_needed),
+            "inspectionJobsPerDay": self.inspections_per_day,
             "nextOpening": rfc3339(min(openings)) if openings else None,
             "whole": not self.later,
         }

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from nodewright.api import keys
+from nodewright.api.inspection_validation import jobs_per_day
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.failure import CommandFailed
@@ -70,9 +71,11 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
     found.hooks = cr.spec.hooks
     found.pacing, found.pre_pulls = cr.spec.pacing, cr.spec.pre_pull_images
     found.together = _together(sight)
-    if found.pre_pulls:  # assume that every pull succeeds; the batches are then those without pulls
-        spec = {**document.fields["spec"], "prePullImages": False}
-        imagine(sight, replace(document, fields={**document.fields, "spec": spec}))
+    found.if_needed = [name for name, package in cr.spec.packages.items() if package.interrupts_if_needed]
+    selected = sum(cr.spec.node_selector_matcher(node.metadata.labels) for node in sight.stores.nodes.values())
+    found.inspections_per_day = jobs_per_day(cr.spec, selected)
+    if found.pre_pulls or found.if_needed or any(each.drift_detection for each in cr.spec.packages.values()):
+        imagine(sight, _only_stages(document))
     outcomes: Mapping[str, NodeOutcome] = {}
     unplanned: tuple[Code, ...] = ()
     for number in range(min(MOST_PASSES, MOST_LOOKS // max(1, len(sight.stores.nodes.values())) + 2)):
@@ -108,6 +111,16 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         else:
             found.held[name] = f"{reason.code.value}: {reason.text}" if reason is not None else outcome.status.value
     return found
+
+
+def _only_stages(document: Document) -> Document:
+    """Return the NodeWright as if every pull succeeded, every node needed its interrupt, and none drifted."""
+    spec = document.fields["spec"]
+    packages = {
+        name: {key: value for key, value in package.items() if key not in ("interruptPolicy", "driftDetection")}
+        for name, package in (spec.get("packages") or {}).items()
+    }
+    return replace(document, fields={**document.fields, "spec": {**spec, "prePullImages": False, "packages": packages}})
 
 
 def _is_complete(cr: str, outcome: NodeOutcome) -> bool:

@@ -60,6 +60,10 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line("  pacing: Rolling does not apply under topology.together; status counts these batches as one")
     if found.pre_pulls:
         line("  images are pulled before work starts on each node; this plan assumes that the pulls succeed")
+    for name in found.if_needed:
+        line(f"  {name} interrupts only the nodes that need it; this plan assumes that all do (see diff --hosts)")
+    if found.inspections_per_day:
+        line(f"  drift detection runs {counted(found.inspections_per_day, 'Job')} per day")
     if found.health:
         line(f"  {found.health}")
     for batch in found.approvals:

@@ -5,7 +5,7 @@ stores the result.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -14,6 +14,7 @@ from nodewright.engine.budgets.queue import Queue
 from nodewright.engine.cache.configmaps import NodeConfigMaps
 from nodewright.engine.cache.outcomes import OutcomeCache
 from nodewright.engine.disruption.gate import Gate
+from nodewright.engine.inspections.index import InspectionIndex
 from nodewright.engine.node.config_changes import ConfigTarget
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
@@ -62,6 +63,7 @@ class NodeCache:
         self.metadata_names: set[str] = set()
         self.warned: set[str] = set()
         self.configured = 0
+        self.inspections = InspectionIndex(scope)
         self.with_config = Counter[str]()
         self.highest_rollout: float = 0
 
@@ -116,6 +118,10 @@ class NodeCache:
             self.orphaned_jobs = tuple(j for j in jobs if j.metadata.labels.get(keys.LABEL_NODE) not in self._by_label)
         if journal is not None:
             self._position = (journal, journal.position)
+
+    def labelled(self, label: str) -> Sequence[NodeRecord]:
+        """Return the nodes whose Jobs have this node label."""
+        return self._by_label.get(label, ())
 
     def invalidate(self, names: Iterable[str]) -> None:
         """Mark these nodes as stale."""
@@ -216,6 +222,8 @@ class NodeCache:
     def _summarize(self, facts: NodeFacts | None, step: int) -> None:
         if facts is None:
             return
+        if facts.inspected is not None:
+            self.inspections.update(facts, present=step > 0)
         self.configured += step * facts.configured
         if facts.stage_warnings:
             (self.warned.add if step > 0 else self.warned.remove)(facts.name)

@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.engine.budgets.ledger import Ledger
 from nodewright.engine.cache.nodes import NodeCache
+from nodewright.engine.inspections.capacity import Capacity
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.rollout.predecessors import KeptTurns
 from nodewright.engine.status.warnings import Reported
@@ -64,6 +65,7 @@ class EngineCache:
         self.limit = limit
         self.completeness = NodeMemo[bool]()
         self.ledger = Ledger(settings)
+        self.inspections = Capacity()
         self.cleanups = NodeMemo[Any]()
         self._nodes: dict[str, NodeCache] = {}
         self._turns: dict[str, KeptTurns] = {}

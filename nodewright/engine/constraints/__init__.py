@@ -14,6 +14,7 @@ from nodewright.engine.constraints import (
     devices,
     health,
     hooks,
+    inspections,
     migration,
     other_jobs,
     pause,
@@ -38,6 +39,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     busy_nodes.hold,
     hooks.hold_refused,
     pulls.hold,
+    inspections.hold,
     busy_nodes.await_pods,
     hooks.hold,
 ]

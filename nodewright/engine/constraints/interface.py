@@ -55,6 +55,8 @@ class Hold:
     pulls: Pulls | None = None
     calls: frozenset[HookCall] = frozenset()
     deferrals: Deferrals = field(default_factory=Deferrals)
+    inspect: tuple[str, ...] = ()
+    """The nodes that would start once they are inspected, in order (INS-7)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +76,7 @@ class Holds:
     pulls: Pulls | None = None
     calls: frozenset[HookCall] = frozenset()
     deferrals: Deferrals = field(default_factory=Deferrals)
+    inspect: tuple[str, ...] = ()
 
     def plus(self, hold: Hold, facts: Mapping[str, NodeFacts]) -> "Holds":
         """Return a copy with the next constraint's `Hold` added. A node that already has a reason keeps it."""
@@ -101,6 +104,7 @@ class Holds:
             pulls=self.pulls or hold.pulls,
             calls=self.calls | hold.calls,
             deferrals=self.deferrals | hold.deferrals,
+            inspect=self.inspect + hold.inspect,
         )
 
 
@@ -134,6 +138,8 @@ class Situation:
 
     Use this in a constraint that needs more detail than `candidates` gives.
     """
+    undecided: AbstractSet[str] = frozenset()
+    """The nodes whose interrupt depends on an inspection (INS-7)."""
 
     def candidates(self) -> Sequence[NodeFacts]:
         """Return the nodes that will start now, in order, unless this constraint or a later one blocks them.

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from nodewright.api import keys
+from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.workloads import Pacing
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
 from nodewright.engine.node.facts import NodeFacts
@@ -47,6 +48,12 @@ def hold(situation: Situation) -> Hold | None:
     )
 
 
+def starts_together(spec: NodeWrightSpec) -> bool:
+    """Whether nodes start in batches, which no node can join later."""
+    has_budget = spec.interruption_budget is not None and spec.interruption_budget.is_set
+    return bool(spec.deployment_policy) or (has_budget and spec.pacing is not Pacing.ROLLING)
+
+
 def _needs_pull(situation: Situation, node: NodeFacts) -> bool:
     """Whether the node must pull its images before it starts.
 
@@ -60,9 +67,8 @@ def _gathers_until(situation: Situation, pulls: Mapping[str, Pull], due: Sequenc
 
     Return None if they need not wait.
     """
-    spec, now = situation.scope.spec, situation.now
-    has_budget = spec.interruption_budget is not None and spec.interruption_budget.is_set
-    if not spec.deployment_policy and (spec.pacing is Pacing.ROLLING or not has_budget):
+    now = situation.now
+    if not starts_together(situation.scope.spec):
         return None
     batch = [pulls[node.name] for node in due if node.name in pulls]
     if all(each.is_done for each in batch):

@@ -39,10 +39,10 @@ def is_system_pod(pod: WorkloadPod) -> bool:
 
 
 def concerns_no_drain(pod: WorkloadPod, namespace: str) -> bool:
-    """Whether every drain ignores the pod: it is a static pod, or the operator's pod for a stage or image pull."""
+    """Whether every drain ignores the pod: it is a static pod, or that of a stage, a pull or an inspection."""
     meta = pod.metadata
-    is_work = keys.LABEL_PACKAGE in meta.labels or keys.is_pull(meta.labels)
-    ours = meta.namespace == namespace and keys.LABEL_NAME in meta.labels and is_work
+    is_stage = keys.LABEL_PACKAGE in meta.labels and keys.LABEL_NAME in meta.labels
+    ours = meta.namespace == namespace and (is_stage or keys.is_auxiliary(meta.labels))
     return ours or _MIRROR in meta.annotations
 
 

@@ -63,7 +63,7 @@ def follow_boots(
         elif frozen or item.ignored or item.malformed is not None:
             ids[name] = then
         else:
-            changed[name] = _rebooted(scope, item, then, jobs_at(item.label))
+            changed[name] = _rebooted(scope, item.at_rest or item, then, jobs_at(item.label))
             ids[name] = now if is_handled(changed[name]) and not waits(changed[name]) else then
     return Boots(changed, ids)
 

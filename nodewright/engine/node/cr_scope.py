@@ -39,6 +39,7 @@ class NodeKeys:
     cr: str = ""
     health: str = ""
     wait: str = ""
+    inspect: str = ""
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
@@ -58,6 +59,7 @@ class NodeKeys:
             cr=cr,
             health=keys.health_key(cr),
             wait=keys.wait_key(cr),
+            inspect=keys.inspect_key(cr),
             pull=keys.pull_key(cr),
             pick=keys.pick_key(cr),
             not_ready=keys.not_ready_condition(cr),
@@ -84,6 +86,7 @@ class Scope:
     labels: Mapping[str, str]  # package label of Jobs (CON-14) → package name, for the versions of the spec
     uninstalls: frozenset[str] = frozenset()  # packages to uninstall wherever they are installed (CHG-7, CHG-11)
     deleting: bool = False
+    inspects: bool = False  # a package has `driftDetection` or `IfNeeded` (INS)
 
     @staticmethod
     def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings) -> "Scope":
@@ -106,6 +109,7 @@ class Scope:
                 if package.uninstall.enabled and (package.uninstall.apply or deleting)
             ),
             deleting=deleting,
+            inspects=not deleting and any(p.drift_detection or p.interrupts_if_needed for p in spec.packages.values()),
         )
 
     @property

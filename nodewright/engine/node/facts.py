@@ -23,7 +23,9 @@ from nodewright.engine.node.cordon_needs import (
 )
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
+from nodewright.engine.node.findings import Inspected, read_findings
 from nodewright.engine.node.health import follow_packages, holds_cordon
+from nodewright.engine.node.if_needed import record_results, with_decision
 from nodewright.engine.node.interrupt_group import Group, form_groups
 from nodewright.engine.node.job_views import NodeJobs
 from nodewright.engine.node.never_served import may_be_new
@@ -31,7 +33,7 @@ from nodewright.engine.node.owed import follow_interrupts, next_stage, owed_inte
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.reboot_requests import is_orphaned
 from nodewright.engine.node.reboots import follow_reboots
-from nodewright.engine.node.recording import Ended, Recorded, record
+from nodewright.engine.node.recording import Ended, Recorded
 from nodewright.engine.node.reruns import follow_reruns
 from nodewright.engine.node.stage_warnings import StageWarning, find_stage_warnings
 from nodewright.engine.node.startable import packages_of, startable_of
@@ -148,6 +150,9 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     """The node is schedulable and its next step is a cordon, which needs an admission in the same reconcile (GUA-2)."""
     awaits_reboot: bool = False
     """The host may still reboot for a Job that is gone (SAF-5)."""
+    inspected: Inspected | None = None
+    at_rest: "NodeFacts | None" = None
+    """Set if these facts only propose a repair: the node as it is, and stays until it is admitted (INS-6)."""
 
     @property
     def is_blocked(self) -> bool:
@@ -200,12 +205,14 @@ def evaluate(
     held: Mapping[str, Reason],
     configs: Mapping[str, ConfigTarget] = NO_CONFIGS,
     last: NodeFacts | None = None,
+    *,
+    reruns: NodeState | None = None,
 ) -> NodeFacts:
     """Compute the facts of a node.
 
     `held` has the packages that are blocked for a reason outside the node, such as a rejected ConfigMap. `configs` has
     the configuration that each package's pods mount, and the changes being applied. `last` is the previous result for
-    this node and scope, and is used only to avoid repeated work.
+    this node and scope, and is used only to avoid repeated work. `reruns` are the entries of a proposed repair.
     """
     annotations = node.metadata.annotations
     before, malformed = _state_of(scope, node, last)
@@ -215,16 +222,21 @@ def evaluate(
     at_work = [view for view in views.own if not view.job.finished]
     unfinished = bool(at_work)
     ignored = node.metadata.labels.get(keys.IGNORE_LABEL) == "true"
-    recorded = record(before, views.own) if views.own and malformed is None else Recorded(before, ())
+    recorded = record_results(before, views.own) if views.own and malformed is None else Recorded(before, ())
     entries = unsent = recorded.entries
     packages: tuple[PackageFacts, ...] = ()
     group: Group | None = None
+    inspected: Inspected | None = None
     if malformed is None:
         entries = unsent = _followed(scope, entries, views)
         if configs and entries:
             entries = follow_config(scope, entries, configs, ignored=ignored)
             views = views if scope.spec.health is None else with_fixed_config(entries, views, configs)
-        packages, group = form_groups(scope, packages_of(scope, node, entries, views, held), views, node.metadata.name)
+        entries = {**entries, **reruns} if reruns else entries
+        packages = packages_of(scope, node, entries, views, held)
+        inspected = read_findings(scope, node, packages, configs) if scope.inspects else None
+        packages = tuple([with_decision(scope, each, inspected.findings if inspected else {}) for each in packages])
+        packages, group = form_groups(scope, packages, views, node.metadata.name)
     own_cordon = annotations.get(scope.keys.cordon) == "true"
     left = [package for package in packages if package.progress not in _THROUGH]
     awaits_reboot = bool(scope.settings.reboot_confirm_timeout) and is_orphaned(request, node, views.interrupts)
@@ -296,6 +308,7 @@ def evaluate(
         asks_to_cordon=not (node.spec.unschedulable or blocked or _is_being_interrupted(views))
         and (cordon_begun or any(behind_drain(scope, p) for p in startable)),
         awaits_reboot=awaits_reboot,
+        inspected=inspected,
     )
     if facts.unavailable and facts.outcome is None and not complete and scope.is_batched and is_silent(node):
         # A failed node whose kubelet is down would hold its batch with work that cannot start (SAF-3).

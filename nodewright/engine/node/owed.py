@@ -24,7 +24,7 @@ def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
     An entry with changed keys is the exception, because the package's `interrupt` has already run (CHG-3). Otherwise a
     service restart could turn into a reboot.
     """
-    if not (entry.config_keys or package.interrupt):
+    if not (entry.config_keys or package.interrupt) or entry.skips_interrupt:
         return ()
     owed = [
         interrupt
@@ -101,7 +101,7 @@ def runs_drained(entry: Entry, stage: Stage, package: Package) -> bool:
     """Whether the stage may only start on a node that is cordoned and drained (INT-1)."""
     match stage:
         case Stage.APPLY | Stage.UPGRADE | Stage.UNINSTALL:
-            return package.interrupt is not None
+            return package.interrupt is not None and not entry.skips_interrupt
         case Stage.CONFIG:
             return bool(entry.config_keys or entry.rerun_id) and bool(owed_interrupts(entry, package))
         case Stage.INTERRUPT | Stage.UNINSTALL_INTERRUPT:

@@ -1,4 +1,4 @@
-"""Removes the fields that `kubectl nodewright` wrote for a rerun, once the rerun has finished (SAF-8)."""
+"""Removes the fields of a rerun, a repair or a skipped interrupt, once the package has finished (SAF-8, INS-7)."""
 
 from collections.abc import Mapping
 
@@ -6,16 +6,22 @@ import msgspec
 
 from nodewright.api.nodewright import Package
 from nodewright.engine.node.owed import is_through
-from nodewright.model.node_state import NodeState
+from nodewright.model.node_state import Entry, NodeState
 
 
 def follow_reruns(packages: Mapping[str, Package], entries: NodeState) -> NodeState:
-    """Return node state without `rerunId` and `forceSteps` on the entries that have finished their last stage."""
+    """Return node state without these fields on the entries that have finished their last stage."""
     finished = {
-        key: msgspec.structs.replace(entry, rerun_id="", force_steps=False)
+        key: _finished(entry)
         for key, entry in entries.items()
-        if (entry.rerun_id or entry.force_steps)
+        if (entry.rerun_id or entry.force_steps or entry.interrupt_needed is not None)
         and (package := packages.get(entry.name)) is not None
         and is_through(entry, package)
     }
     return {**entries, **finished} if finished else entries
+
+
+def _finished(entry: Entry) -> Entry:
+    if entry.skips_interrupt:
+        entry = msgspec.structs.replace(entry, interrupt_pending=False, config_keys=())
+    return msgspec.structs.replace(entry, rerun_id="", force_steps=False, interrupt_needed=None, repair_except=None)

@@ -6,12 +6,13 @@ from typing import Final
 
 from controller_runtime.backoff import Doubling
 from nodewright.api import keys
+from nodewright.engine.node.auxiliary_jobs import own_jobs, timeout_of
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import by_owner, is_refusal, waiting
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.model import pull
-from nodewright.model.objects import Job, Pod, nodewright_uid
+from nodewright.model.objects import Job, Pod
 from nodewright.model.pull import PullResult
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import UNKNOWN_AGENT_IMAGE, Snapshot
@@ -26,8 +27,6 @@ IN_LINE: Final = Reason(
     "those nodes finish",
 )
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
-START_SECONDS: Final = 120.0
-"""A pull fails if no kubelet has acknowledged its pod this long after the Job was created."""
 _TIMEOUT_SECONDS: Final = 3600.0
 """The timeout of one attempt if no stage timeout is set."""
 
@@ -89,14 +88,14 @@ class Pulls:
 
 def own_pull_jobs(snapshot: Snapshot) -> list[Job]:
     """Return the Jobs that pull images for this NodeWright."""
-    return [job for job in snapshot.objects.pull_jobs(snapshot.cr.name) if nodewright_uid(job) == snapshot.cr.meta.uid]
+    return own_jobs(snapshot, keys.PULL_STAGE)
 
 
 def read_pulls(scope: Scope, snapshot: Snapshot, nodes: Iterable[NodeFacts], now: float) -> dict[str, Pull]:
     """Return the pull state of each node that needs an image."""
     jobs = {job.metadata.name: job for job in own_pull_jobs(snapshot)}
     with_job = {job.metadata.labels.get(keys.LABEL_NODE) for job in jobs.values()}
-    pods, key = by_owner(snapshot.objects.pull_pods(scope.name)), keys.pull_key(scope.name)
+    pods, key = by_owner(snapshot.objects.auxiliary_pods(scope.name)), keys.pull_key(scope.name)
     found: dict[str, Pull] = {}
     for node in nodes:
         if not (images := _images(scope, node)):
@@ -148,14 +147,11 @@ def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) 
         return
     failure = _failure(each, job, pods)
     if not failure:
-        is_started = any(pod.status.start_time is not None for pod in pods) or job.status.succeeded
-        limit = (scope.settings.stage_timeout or _TIMEOUT_SECONDS) if is_started else START_SECONDS
-        deadline = seconds(job.metadata.creation_timestamp) + limit
+        deadline, why = timeout_of(job, pods, scope.settings.stage_timeout or _TIMEOUT_SECONDS)
         if now < deadline:
             each.deadline = deadline
             return
-        cause = "no kubelet acknowledged its pod" if pods else "its Job has no pod; check quotas and admission webhooks"
-        failure = f"the pull on {each.node.name} " + (f"took over {limit:.0f} s" if is_started else f"failed: {cause}")
+        failure = f"the pull on {each.node.name} {why}"
     since = rfc3339(now) if each.stored is None else each.stored.since or each.stored.time
     each.result = PullResult(images, rfc3339(now), each.failures + 1, shorten(failure), since)
 

@@ -18,6 +18,7 @@ from nodewright.engine.status.conditions import (
     names_or_count,
 )
 from nodewright.engine.status.drain_conditions import drain_conditions
+from nodewright.engine.status.drift import drift_conditions
 from nodewright.engine.status.hold_conditions import hold_conditions
 from nodewright.engine.status.pass_result import CompartmentResult, PassResult, buckets
 from nodewright.engine.status.stalled import stalled_condition
@@ -79,6 +80,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
         texts = "; ".join(text for _, text in unresponsive[:NAMES_SHOWN])
         names = first_names([name for name, _ in unresponsive], "node")
         yield Wanted("NodesUnresponsive", f"{names}: {texts}; {WAY_OUT}")
+    yield from drift_conditions(result)
     yield from hold_conditions(result)
     shown = condition_of(result.cr.published, "Blocked")
     yield from drain_conditions(result.drains, result.protected, _uninstalled(result), len(result.outcomes), shown)

@@ -80,6 +80,7 @@ class PassResult:
     deletion: tuple[Wanted, ...] = ()
     """What a deletion waits for (CHG-12)."""
     deleted_nodes: tuple[Node, ...] = ()
+    drifted: frozenset[str] = frozenset()
 
 
 def buckets(result: PassResult) -> dict[str, list[str]]:

@@ -12,6 +12,7 @@ from nodewright.engine.node.boot_changes import NO_BOOTS, follow_boots
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config
 from nodewright.engine.node.facts import NodeFacts, evaluate
 from nodewright.engine.node.job_views import NO_VIEWS, view_jobs
+from nodewright.engine.node.repairs import with_repair
 from nodewright.engine.node.unproven import is_retained
 from nodewright.engine.rollout.predecessors import has_to_uninstall, selects
 from nodewright.engine.rollout.rollout_state import last_rollout
@@ -69,6 +70,7 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
             name
             for name, facts in cache.selected.items()
             if changes
+            or cache.scope.inspects
             or (facts.health is not None and facts.unproven)
             or follow_config(cache.scope, facts.unsent, configs, ignored=facts.ignored) is not facts.entries
         )
@@ -102,7 +104,7 @@ def _evaluate_stale(cache: NodeCache) -> bool:
             last = None
         views = view_jobs(scope, node, record.jobs, record.pods, NO_VIEWS if last is None else last.jobs.names)
         held = cache.held if record.foreign is None else record.foreign
-        cache.select(evaluate(scope, node, views, held, cache.configs, last))
+        cache.select(with_repair(scope, evaluate(scope, node, views, held, cache.configs, last), held, cache.configs))
     return cache.is_current
 
 

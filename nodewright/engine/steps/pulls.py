@@ -1,24 +1,21 @@
 """Chooses the nodes that pull their images next, creates and deletes the Jobs for that, and records the results."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
 
-import msgspec
-
 from nodewright.api import keys
 from nodewright.engine.cache.nodes import NodeCache
-from nodewright.engine.constraints.interface import Holds, Situation, is_at_work
+from nodewright.engine.constraints.interface import Holds, Situation
 from nodewright.engine.node.stage_warnings import StageWarning
 from nodewright.engine.pulls.state import BACK_OFF, Pull, Pulls, own_pull_jobs
 from nodewright.engine.rollout.batch_size import ceiling
 from nodewright.engine.rollout.decision import Role
 from nodewright.engine.rollout.decisions import Decided
+from nodewright.engine.steps.auxiliary import AuxiliaryWrites, by_node, deletions
 from nodewright.engine.writes.context import retry_after
 from nodewright.model import pull
-from nodewright.model.node_plan import JobCreate, JobDelete, NodePatch, NodePlan
-from nodewright.model.objects import Node
+from nodewright.model.node_plan import JobCreate, NodePatch, NodePlan
 from nodewright.model.reason import Code
 from nodewright.model.write_key import job_key, node_key
 from nodewright.workloads.pull_jobs import pull_job
@@ -28,44 +25,26 @@ FAILURE_SECONDS: Final = 60.0
 """Pulls pause after `MOST_FAILURES` nodes fail within this time, so that a wrong tag cannot flood the registry."""
 
 
-@dataclass(frozen=True, slots=True)
-class PullWrites:
-    """The planned writes for image pulls, by node, with warnings about failed pulls and times to reconcile again."""
-
-    plans: Mapping[str, NodePlan] = field(default_factory=dict)
-    warnings: Sequence[StageWarning] = ()
-    deadlines: Sequence[float] = ()
-
-    def merged(self, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
-        """Return `plans` with these writes merged in, because a node has only one plan per reconcile."""
-        if not self.plans:
-            return plans
-        left = dict(self.plans)
-        return (*[_merged(plan, left.pop(plan.node.name, None)) for plan in plans], *left.values())
-
-
-def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: NodeCache) -> PullWrites:
+def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: NodeCache) -> AuxiliaryWrites:
     """Plan the image pulls. Without `prePullImages`, only leftover pull Jobs are deleted.
 
     `holds` is the combined result of all constraints.
     """
-    pulls, snapshot = holds.pulls, situation.snapshot
-    plans = {plan.node.name: plan for plan in _deletes(situation, cache, pulls)}
+    pulls = holds.pulls
+    deletes = _deletes(situation, cache, pulls)
     if pulls is None:
-        return PullWrites({name: plan for name, plan in plans.items() if name not in snapshot.busy})
+        return AuxiliaryWrites(by_node(situation, deletes))
     deadlines = [each.deadline for each in pulls.nodes.values() if each.deadline is not None]
     writes = [_result(situation, each, each.result) for each in pulls.nodes.values() if each.result is not None]
     if pulls.may_start and not decided.starting:
         writes += [_start(situation, each) for each in islice(_next(situation, holds, pulls, decided), cache.limit)]
         deadlines += _retries(situation, pulls)
-    for plan in writes:
-        plans[plan.node.name] = _merged(plan, plans.get(plan.node.name))
     warnings = [
         StageWarning(Code.IMAGE_PULL, keys.PULL_STAGE, name, each.failure, 0.0)
         for name, each in sorted(pulls.nodes.items())
         if each.failure
     ]
-    return PullWrites({name: plan for name, plan in plans.items() if name not in snapshot.busy}, warnings, deadlines)
+    return AuxiliaryWrites(by_node(situation, (*deletes, *writes)), warnings, deadlines)
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:
@@ -139,12 +118,12 @@ def _retries(situation: Situation, pulls: Pulls) -> list[float]:
 def _start(situation: Situation, each: Pull) -> NodePlan:
     name, node = each.job_name(situation.scope.name), each.node.node
     body = pull_job(name, situation.snapshot.cr, node, each.images, situation.scope.settings)
-    return _plan(situation, node, creates=(JobCreate(name, body, "", keys.PULL_STAGE, ""),))
+    return NodePlan(node, creates=(JobCreate(name, body, "", keys.PULL_STAGE, ""),))
 
 
 def _result(situation: Situation, each: Pull, result: pull.PullResult) -> NodePlan:
     patch = NodePatch({keys.pull_key(situation.scope.name): pull.dump(result)})
-    return _plan(situation, each.node.node, patch=patch)
+    return NodePlan(each.node.node, patch=patch)
 
 
 def _deletes(situation: Situation, cache: NodeCache, pulls: Pulls | None) -> Iterable[NodePlan]:
@@ -153,36 +132,5 @@ def _deletes(situation: Situation, cache: NodeCache, pulls: Pulls | None) -> Ite
     if not jobs:
         return ()
     current = {each.job.metadata.name for each in pulls.nodes.values() if each.job} if pulls is not None else set()
-    unneeded: dict[str, list[JobDelete]] = {}
-    for job in jobs:
-        if job.metadata.name not in current:
-            label = job.metadata.labels.get(keys.LABEL_NODE, "")
-            unneeded.setdefault(label, []).append(JobDelete(job, "its pull has failed or is no longer needed"))
-    records = (record for record in cache.records.values() if record.label in unneeded) if unneeded else ()
-    return [_plan(situation, record.node, job_deletes=tuple(unneeded[record.label])) for record in records]
-
-
-def _plan(
-    situation: Situation,
-    node: Node,
-    *,
-    patch: NodePatch | None = None,
-    creates: tuple[JobCreate, ...] = (),
-    job_deletes: tuple[JobDelete, ...] = (),
-) -> NodePlan:
-    """Return a plan that makes these writes and leaves the node's batch membership unchanged."""
-    facts = situation.facts.get(node.name)
-    kept = facts.pick if facts is not None and facts.pick is not None and (facts.pick.over or facts.involved) else None
-    begun = facts is not None and is_at_work(facts)
-    return NodePlan(node, patch=patch, creates=creates, job_deletes=job_deletes, pick=kept, begun=begun)
-
-
-def _merged(plan: NodePlan, more: NodePlan | None) -> NodePlan:
-    if more is None:
-        return plan
-    patch = plan.patch or more.patch
-    if plan.patch is not None and more.patch is not None:
-        patch = msgspec.structs.replace(plan.patch, annotations={**plan.patch.annotations, **more.patch.annotations})
-    return msgspec.structs.replace(
-        plan, patch=patch, creates=(*plan.creates, *more.creates), job_deletes=(*plan.job_deletes, *more.job_deletes)
-    )
+    unneeded = (job for job in jobs if job.metadata.name not in current)
+    return deletions(cache, unneeded, "its pull has failed or is no longer needed")

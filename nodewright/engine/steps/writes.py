@@ -20,6 +20,7 @@ from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.steps.batches import is_picked
 from nodewright.engine.steps.evaluate import Nodes
 from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.findings import awaits_repair
 from nodewright.engine.writes.job_cleanup import after_reboot
 from nodewright.engine.writes.node_plan import lost_metadata, plan_later, plan_node, with_marks
 from nodewright.model.node_plan import NodePlan, Urgency
@@ -94,7 +95,7 @@ def plan_writes(
 
     for name in (name for name in unplanned if name not in due):
         facts, decision, refused = nodes.facts[name], decisions[name], name in nodes.refused
-        provisional = plan_later(context, facts, decision, nodes.gates.get(name, OPEN))
+        provisional = plan_later(context, facts.at_rest or facts, decision, nodes.gates.get(name, OPEN))
         outcomes.put(facts, decision, provisional, lasts=not (refused or _has_rejected_job(context, facts)))
         if name not in skipped and not refused:
             outcomes.deferred.add(name)
@@ -109,6 +110,8 @@ def plan_writes(
 
 
 def _plan(context: Context, facts: NodeFacts, decision: Decision, gate: Gate) -> NodeOutcome:
+    if (rest := awaits_repair(facts, decision)) is not None:
+        return msgspec.structs.replace(_plan(context, rest, Decision(Role.DONE), OPEN), reason=decision.reason)
     outcome = plan_node(context, facts, decision, gate)
     plan = after_reboot(context.scope, outcome.plan, facts) if facts.rebooted else outcome.plan
     if context.taints is not None:

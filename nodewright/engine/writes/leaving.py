@@ -24,6 +24,7 @@ def carries(own: NodeKeys, node: Node) -> bool:
         own.status in annotations
         or own.pick in annotations
         or own.pull in annotations
+        or own.inspect in annotations
         or own.wait in annotations
         or own.health in annotations
         or own.cordon in annotations
@@ -52,6 +53,7 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
         for key in (
             own.status,
             own.pull,
+            own.inspect,
             own.wait,
             own.pick,
             own.health,

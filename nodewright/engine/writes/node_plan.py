@@ -22,6 +22,7 @@ from nodewright.engine.node.unresponsive import stalls_at
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.drain_keys import drain_annotations
+from nodewright.engine.writes.findings import findings_annotation
 from nodewright.engine.writes.health_patch import health_annotation, health_events, health_reason, without_claim
 from nodewright.engine.writes.job_cleanup import job_deletes, marks, nudges, suspends, verdicts
 from nodewright.engine.writes.node_status import (
@@ -220,6 +221,7 @@ def _patch(
         annotations[keys.RUNTIME_REQUIRED_CORDON] = None  # a user uncordoned the node and left the annotation (RTR-4)
     annotations |= drain_annotations(context, facts, gate, decision)
     annotations |= health_annotation(context, facts, decision, entries)
+    annotations |= findings_annotation(context, facts)
     annotations |= wait_annotation(scope, facts, decision)
     annotations |= _new_node_mark(context, facts, starts)
     annotations |= workload_annotations(context, facts, decision, annotations)

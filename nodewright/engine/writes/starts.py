@@ -174,7 +174,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
     run = package_facts.run or _token(
         scope.uid, node.metadata.uid, package_facts.entry.key, package_facts.stage, context.now
     )
-    data = _mounted_data(context, package_facts.name, package, package_facts.entry.version)
+    data = mounted_data(context, package_facts.name, package, package_facts.entry.version)
     # Use an older generation while a change is held, or the agent would later skip the change's interrupts (AGT-5).
     generation = max(1, scope.generation - (package_facts.name in context.old_configs))
     entry = restarted(
@@ -202,7 +202,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
     return JobCreate(package_facts.job_name, body, package_facts.name, package_facts.stage.value, run)
 
 
-def _mounted_data(context: Context, name: str, package: Package, version: str) -> Mapping[str, str]:
+def mounted_data(context: Context, name: str, package: Package, version: str) -> Mapping[str, str]:
     """Return the data that the package's pods mount after this reconcile.
 
     The data differs from the spec while a change is pending, even if the change adds the first configuration (CHG-1).
@@ -243,7 +243,7 @@ def _start_interrupt(
             restarts=0,
             before_config=None,
             config=configmaps.config_digest(
-                _mounted_data(context, member.name, scope.spec.packages[member.name], member.version)
+                mounted_data(context, member.name, scope.spec.packages[member.name], member.version)
             ),
             boot_id=node.status.node_info.boot_id if reboots else member.boot_id,
         )

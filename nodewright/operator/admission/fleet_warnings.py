@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 
 from nodewright.api import keys
+from nodewright.api.inspection_validation import rate_warnings
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import VersionChange, compare_versions, is_order_surprising
@@ -25,6 +26,8 @@ def fleet_warnings(
     """Yield the warnings about the NodeWright `name`. `before` is its stored spec, or None if it is new."""
     yield from quorum_warnings(spec, fleet)
     yield from _resource_warnings(spec, fleet)
+    if any(package.drift_detection for package in spec.packages.values()):
+        yield from rate_warnings(spec, len(fleet.selected(spec)))
     if spec.runtime_required and spec.auto_taint_new_nodes:
         yield from _taint_warnings(spec, fleet, settings.taint_key)
     for key, package in spec.packages.items():

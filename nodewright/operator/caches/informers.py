@@ -30,7 +30,7 @@ BY_CR_AND_NODE: Final = "cr/node"
 BY_NODE: Final = "node"
 BY_REBOOT: Final = "reboot"
 REBOOT: Final = "true"
-PULLS: Final = "<pulls>"
+AUXILIARY: Final = "<pulls>"
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,17 +132,17 @@ def by_cr(item: Job | Pod | ConfigMap) -> Iterable[str]:
 def by_cr_and_node(item: Job | Pod) -> Iterable[str]:
     """Index an object by NodeWright and node.
 
-    Image pull Jobs and their pods are indexed under `PULLS` instead of their node, because they do not change the host.
+    Pulls and inspections are indexed under `AUXILIARY` instead of their node, because they do not change the host.
     """
     labels = item.metadata.labels
-    cr, node = labels.get(keys.LABEL_NAME), PULLS if keys.is_pull(labels) else labels.get(keys.LABEL_NODE)
+    cr, node = labels.get(keys.LABEL_NAME), AUXILIARY if keys.is_auxiliary(labels) else labels.get(keys.LABEL_NODE)
     return (f"{cr}/{node}",) if cr and node else ()
 
 
 def by_node(item: Job | Pod) -> Iterable[str]:
-    """Index an object by the node in its label. Image pulls are not indexed."""
+    """Index an object by the node in its label. Pulls and inspections are not indexed."""
     node = item.metadata.labels.get(keys.LABEL_NODE)
-    return (node,) if node and not keys.is_pull(item.metadata.labels) else ()
+    return (node,) if node and not keys.is_auxiliary(item.metadata.labels) else ()
 
 
 def by_reboot(job: Job) -> Iterable[str]:

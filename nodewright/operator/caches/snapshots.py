@@ -8,6 +8,7 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol
 
+from nodewright.api import keys
 from nodewright.api.deployment_policy import DeploymentPolicySpec
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault, parse_leniently
@@ -24,7 +25,7 @@ from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
 from nodewright.model.snapshot import CR, Answer, Policy, Snapshot
 from nodewright.model.write_key import WriteKey
-from nodewright.operator.caches.informers import BY_CR, BY_CR_AND_NODE, BY_NODE, PULLS, Stores
+from nodewright.operator.caches.informers import AUXILIARY, BY_CR, BY_CR_AND_NODE, BY_NODE, Stores
 from nodewright.operator.caches.stored_status import PublishedStatus
 
 
@@ -157,13 +158,21 @@ class StoredObjects:
         """The NodeWright's stage pods on a node."""
         return self._stores.pods.by_index(BY_CR_AND_NODE, f"{cr}/{node}")
 
+    def auxiliary_jobs(self, cr: str) -> tuple[Job, ...]:
+        """The NodeWright's image pulls and inspections."""
+        return self.jobs_on(cr, AUXILIARY)
+
+    def auxiliary_pods(self, cr: str) -> tuple[Pod, ...]:
+        """The pods of `auxiliary_jobs`."""
+        return self.pods_on(cr, AUXILIARY)
+
     def pull_jobs(self, cr: str) -> tuple[Job, ...]:
         """The NodeWright's image pull Jobs."""
-        return self.jobs_on(cr, PULLS)
+        return tuple(job for job in self.auxiliary_jobs(cr) if keys.is_pull(job.metadata.labels))
 
     def pull_pods(self, cr: str) -> tuple[Pod, ...]:
         """The pods of the NodeWright's image pull Jobs."""
-        return self.pods_on(cr, PULLS)
+        return tuple(pod for pod in self.auxiliary_pods(cr) if keys.is_pull(pod.metadata.labels))
 
     def configmaps_of(self, cr: str) -> tuple[ConfigMap, ...]:
         """The NodeWright's package ConfigMaps."""

@@ -20,6 +20,7 @@ class Kind(StrEnum):
     STALLED = "rollout.stalled"
     APPROVAL_REQUIRED = "rollout.approval-required"
     COMPLETED = "rollout.completed"
+    DRIFTED = "rollout.drifted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,13 +87,15 @@ class Progress:
 
 
 def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
-    """Yield a notice if the rollout is complete, halted, stalled or waiting for approval.
+    """Yield a notice if the rollout is complete, halted, stalled or waiting for approval, and one for drift.
 
     A halted rollout is also stalled, but only the halt is reported.
     """
     listed = status.get("conditions")
     conditions = map(_map, listed if isinstance(listed, list) else ())
     true = {str(each.get("type")): each for each in conditions if each.get("status") == "True"}
+    if "Drifted" in true:
+        yield _of_condition(Kind.DRIFTED, "hosts differ from their packages", true["Drifted"])
     if status.get("status") == Status.COMPLETE:
         if status.get("completeNodes") != "0/0":
             yield Notice(Kind.COMPLETED, f"the rollout is complete ({status.get('completeNodes')} nodes)")

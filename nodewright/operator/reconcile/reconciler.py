@@ -90,6 +90,7 @@ class Reconciler:
         hooks: Hooks | None = None,
         deferred: Callable[[str, float | None], None] = lambda name, since: None,
         competition: Competition | None = None,
+        drifted: Callable[[str, Mapping[str, int]], None] = lambda name, counts: None,
     ) -> None:
         self._stores = stores
         self._catalog = catalog
@@ -102,6 +103,7 @@ class Reconciler:
         self._gone = gone
         self._held = held
         self._deferred = deferred
+        self._drifted = drifted
         self._gate = gate
         self._hooks = hooks
         self._tracer = tracer or trace.NoOpTracer()
@@ -151,6 +153,7 @@ class Reconciler:
         elif not plan.is_partial:
             self._held(name, held_nodes(plan), plan.config_held)
             self._deferred(name, plan.deferrals.oldest)
+            self._drifted(name, plan.drift)
         with self._competition.applying(name, plan, partial(self._executor.writing, name)):
             applied = await self._executor.apply(cr, source, plan)
         applied.again_in(self._competition.retry_after())

@@ -47,6 +47,7 @@ _FAMILIES: Final = (
         "package_config_held", ("package_name",), "Changed configMap keys of the package that cannot be applied yet."
     ),
     _Family("oldest_hold_seconds", (), "Longest current wait of a node for protected pods, with busyNodes: Defer."),
+    _Family("drift_node_count", ("result",), "Nodes whose drift detection has the result differs, or unknown."),
     _Family("rollout_halted", (), "1 while the failed nodes of this revision exceed health.maxFailed, else 0."),
     _Family("condition", ("type",), "1 while the NodeWright's condition is True, else 0."),
     _Family("package_state_count", (*_PACKAGE, "state"), "Nodes on which the package is in each state."),
@@ -91,6 +92,7 @@ class DomainMetrics(Collector):
     def __init__(self, registry: CollectorRegistry, *, publish_legacy: bool, clock: Clock | None = None) -> None:
         self._clock = clock or SystemClock()
         self._oldest_hold: dict[str, float | None] = {}
+        self._drift: dict[str, list[_Sample]] = {}
         self._prefixes = ("nodewright", "skyhook") if publish_legacy else ("nodewright",)
         self._published: dict[str, _Samples] = {}
         self._held: dict[str, list[_Sample]] = {}
@@ -125,6 +127,10 @@ class DomainMetrics(Collector):
         """Record the start time of the longest wait for protected pods (WRK-8). None removes the series."""
         self._oldest_hold[cr_name] = since
 
+    def drift(self, cr_name: str, counts: Mapping[str, int]) -> None:
+        """Set the number of nodes for each result of drift detection (INS-5)."""
+        self._drift[cr_name] = [((result,), nodes) for result, nodes in counts.items()]
+
     def names(self) -> list[str]:
         """Return the names of the NodeWrights that have series."""
         return list(self._published)
@@ -132,6 +138,7 @@ class DomainMetrics(Collector):
     def forget(self, cr_name: str) -> None:
         """Remove all series of a deleted NodeWright."""
         self._oldest_hold.pop(cr_name, None)
+        self._drift.pop(cr_name, None)
         self._held.pop(cr_name, None)
         self._config_held.pop(cr_name, None)
         self._published.pop(cr_name, None)
@@ -140,6 +147,7 @@ class DomainMetrics(Collector):
         """Remove all series, so that a former leader does not export the same series as the new leader."""
         self._published = {}
         self._oldest_hold = {}
+        self._drift = {}
         self._held = {}
         self._config_held = {}
 
@@ -156,6 +164,7 @@ class DomainMetrics(Collector):
         ]
         now = self._clock.now().timestamp()
         for cr, samples in published:
+            samples["drift_node_count"] = self._drift.get(cr, [])
             since = self._oldest_hold.get(cr)
             samples["oldest_hold_seconds"] = [] if since is None else [((), max(0.0, now - since))]
         for prefix in self._prefixes:

@@ -155,7 +155,7 @@ def test_the_spec_has_every_field_of_the_contract_and_no_pause() -> None:
     }  # fmt: skip
     package = schema_of(CRDS[0], "spec.packages.*")
     assert set(package["properties"]) == {
-        "host",
+        "host", "driftDetection", "interruptPolicy",
         "name", "version", "image", "containerSHA", "interrupt", "dependsOn", "configMap", "configInterrupts", "env",
         "agentImageOverride", "resources", "gracefulShutdown", "stageTimeout", "uninstall",
     }  # fmt: skip
@@ -247,4 +247,9 @@ def test_the_complete_sample_shows_every_field_but_alternatives_and_what_is_beyo
         "runtimeRequiredCordonAfter",
     }
     shown = {field for package in complete["packages"].values() for field in package}
-    assert set(schema_of(CRDS[0], "spec.packages.*")["properties"]) - shown == {"name", "host"}
+    assert set(schema_of(CRDS[0], "spec.packages.*")["properties"]) - shown == {
+        "name",
+        "host",
+        "driftDetection",
+        "interruptPolicy",
+    }

@@ -85,8 +85,8 @@ def test_the_lease_is_changed_by_name_only_and_nothing_is_cluster_wide_that_need
     assert not cluster_wide & {"jobs", "configmaps", "leases", "secrets", "pods/log"}
 
 
-def test_only_the_admin_role_writes_and_viewers_only_read() -> None:
-    """CLI: there is no role between."""
+def test_only_the_admin_role_writes_nodewrights_and_viewers_only_read() -> None:
+    """CLI, INS-3"""
     reads = {"get", "list", "watch"}
     assert {verb for verb, _, _ in granted(rules("nodewright-view", "ClusterRole"))} <= reads
     assert not [each for each in granted(rules("nodewright-view", "ClusterRole")) if each[1] == "secrets"]
@@ -94,7 +94,9 @@ def test_only_the_admin_role_writes_and_viewers_only_read() -> None:
     assert ("create", "nodewrights") in admin
     assert not {what for _, what in admin} & {"secrets", "pods/exec", "roles", "clusterroles"}
     people = {name for name, _ in EVERY_ROLE} - {"nodewright-operator"}
-    assert people == {"nodewright-view", "nodewright-admin", "nodewright-metrics-reader"}
+    assert people == {"nodewright-view", "nodewright-admin", "nodewright-metrics-reader", "nodewright-inspect"}
+    previews = {(verb, what) for verb, what, _ in granted(rules("nodewright-inspect", "ClusterRole"))}
+    assert previews == {("create", "jobs"), ("delete", "jobs"), ("create", "configmaps")}
 
 
 def test_only_the_operators_account_is_bound() -> None:

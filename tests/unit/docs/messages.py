@@ -20,6 +20,7 @@ import pytest
 import nodewright
 from controller_runtime.webhook import Admitted
 from nodewright.api import keys
+from nodewright.api.inspection_validation import rate_warnings
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault
 from nodewright.api.warnings import WarningSettings, warn_nodewright
@@ -384,6 +385,19 @@ def host_packages() -> Iterator[Case]:
     )
 
 
+def inspections() -> Iterator[Case]:
+    reboots = {"version": "1.2.3", "host": {"rebootWhenRequired": True}}
+    yield from _spec("INS-4", tuning(driftDetection={"interval": "5s"}))
+    yield from _spec("INS-7", tuning(interruptPolicy="IfNeeded"))
+    yield from _spec("INS-9", {"packages": {"tuning": reboots}})
+    yield from _warned(
+        {"packages": {"tuning": reboots | {"interrupt": {"type": "reboot"}}}},
+        {"packages": {"tuning": reboots | {"host": {"sysctls": {"vm.swappiness": 1}}, "interruptPolicy": "IfNeeded"}}},
+    )
+    hourly = NodeWrightSpec.model_validate_json(json.dumps(tuning(driftDetection={"interval": "1h"})))
+    yield Case("INS-4", lambda: [f"{each.path}: {each.message}" for each in rate_warnings(hourly, 5000)])
+
+
 def only_lint() -> Iterator[Case]:
     """The problems that an API server words differently, or does not report."""
     yield Case("CLI-9", lambda: _linted({**cr({}), "apiVersion": f"{keys.GROUP}/v2"}))
@@ -418,6 +432,7 @@ GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
     "Health errors and warnings": health,
     "Hook errors and warnings": hooks,
     "Host package errors and warnings": host_packages,
+    "Inspection errors and warnings": inspections,
     "Messages from `lint` only": only_lint,
 }
 

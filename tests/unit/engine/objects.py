@@ -55,11 +55,11 @@ class ListedObjects:
         """By CR name and node label."""
         return self._kept(("pods", cr, node), self._pods.get((cr, node), ()))
 
-    def pull_jobs(self, cr: str) -> tuple[Job, ...]:
+    def auxiliary_jobs(self, cr: str) -> tuple[Job, ...]:
         """By CR name."""
         return tuple(self._jobs.get((cr, _PULLS), ()))
 
-    def pull_pods(self, cr: str) -> tuple[Pod, ...]:
+    def auxiliary_pods(self, cr: str) -> tuple[Pod, ...]:
         """By CR name."""
         return tuple(self._pods.get((cr, _PULLS), ()))
 
@@ -122,6 +122,6 @@ def _indexed(items: Iterable[T]) -> dict[tuple[str, str], list[T]]:
     found: dict[tuple[str, str], list[T]] = {}
     for item in items:
         labels = item.metadata.labels
-        node = _PULLS if keys.is_pull(labels) else labels.get(keys.LABEL_NODE, "")
+        node = _PULLS if keys.is_auxiliary(labels) else labels.get(keys.LABEL_NODE, "")
         found.setdefault((labels.get(keys.LABEL_NAME, ""), node), []).append(item)
     return found

@@ -10,7 +10,7 @@ from nodewright.simulator.unused_rules import unused_rule_note
 def test_an_unknown_stage_gets_the_list_of_stages(stage: str) -> None:
     problem, _, listed = unused_rule_note(f"node=a,stage={stage}:fail=1").partition("; the stages are ")
     assert problem.endswith(f"matched nothing: there is no stage {stage!r}")
-    assert set(listed.split(", ")) == {*Stage, "pull"}
+    assert set(listed.split(", ")) == {*Stage, "pull", "inspect"}
 
 
 @pytest.mark.parametrize(

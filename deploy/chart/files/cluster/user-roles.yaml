@@ -1,4 +1,4 @@
-# Roles for users and their automation. Bind them with ClusterRoleBindings. They cover all of `kubectl nodewright`.
+# Roles for users and their automation. Bind the first two with ClusterRoleBindings.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -82,3 +82,17 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list]
+---
+# For `kubectl nodewright diff --hosts`, in addition to a role above. Its privileged Jobs amount to root on every node.
+# Bind it with a RoleBinding in the operator's namespace, never with a ClusterRoleBinding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: nodewright-inspect
+rules:
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [create, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]

@@ -808,6 +808,9 @@ spec:
                             - name
                             - apply
                           x-kubernetes-list-type: atomic
+                        rebootWhenRequired:
+                          description: The host differs while its OS asks for a reboot. Needs a reboot interrupt.
+                          type: boolean
                     containerSHA:
                       description: A sha256 digest. If set, the image is pulled by this digest instead of by tag.
                       type: string
@@ -832,6 +835,28 @@ spec:
                           x-kubernetes-list-type: atomic
                       required:
                       - type
+                    interruptPolicy:
+                      description: Defaults to Always. With IfNeeded, a node that already runs as declared, or differs only
+                        in sysctls, is not drained or interrupted. Only for host packages.
+                      type: string
+                      enum:
+                      - Always
+                      - IfNeeded
+                    driftDetection:
+                      description: Inspect complete nodes regularly. An image package's checks then run beside workloads.
+                      type: object
+                      properties:
+                        interval:
+                          description: Time between two inspections of a node. At least 1m.
+                          type: string
+                        mode:
+                          description: With Repair, the package runs again on a drifted node, within budgets, policies and
+                            hooks.
+                          type: string
+                          enum:
+                          - Report
+                          - Repair
+                          default: Report
                     dependsOn:
                       description: Packages that must be complete on the node first, as a map of name to version.
                       type: object

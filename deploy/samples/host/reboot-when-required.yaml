@@ -1,0 +1,18 @@
+# Reboots the nodes whose operating system asks for it, one at a time. Add a MaintenancePolicy for windows.
+apiVersion: nodewright.nvidia.com/v1alpha1
+kind: NodeWright
+metadata:
+  name: reboots
+spec:
+  nodeSelectors:
+    matchLabels:
+      example.com/nodewright: enabled
+  interruptionBudget: {count: 1}
+  health: {stableFor: 1m}
+  packages:
+    os-updates:
+      version: 1.0.0
+      host: {rebootWhenRequired: true}
+      interrupt: {type: reboot}
+      interruptPolicy: IfNeeded
+      driftDetection: {interval: 1h, mode: Repair}

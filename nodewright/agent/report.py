@@ -1,0 +1,83 @@
+"""How a Job asks for an inspection, and how the agent reports (INS-1, INS-2). The operator shares these names."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from typing import Any, Final
+
+MODE: Final = "inspect"
+VARIABLE: Final = "NODEWRIGHT_INSPECTION"
+"""The environment variable with the `Options` as JSON."""
+EXIT_CODES: Final = {"same": 0, "differs": 1, "unknown": 2}
+NEEDS_INTERRUPT: Final = 75
+"""The exit code of a stage that changed nothing, because the node must be drained first (INS-8)."""
+REBOOT_ITEM: Final = "rebootWhenRequired"
+LONGEST_MESSAGE: Final = 1000
+LONGEST_LOG_LINE: Final = 256 * 1024
+"""The last line of the log repeats the report with more room, for `diff --hosts`."""
+_LONGEST_TEXT: Final = 120
+
+
+@dataclass(frozen=True)
+class Options:
+    """How to inspect a package."""
+
+    seconds: int = 120
+    limit: int = LONGEST_MESSAGE
+    """The bytes that the termination message may have."""
+    run_checks: bool = True
+    show_content: bool = False
+    interrupted: bool = False
+    """Whether an image package has run `post-interrupt`, so that those checks apply too."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """An item that differs."""
+
+    item: str
+    before: str = ""
+    after: str = ""
+    interrupt: bool = False
+    source: bool = False
+    """The source of `contentFrom` has changed since the file was written (INS-6)."""
+    diff: str = ""
+
+
+@dataclass(frozen=True)
+class Report:
+    """The result for one package. `message` says why it is unknown, or what was skipped."""
+
+    result: str
+    changes: Sequence[Change] = ()
+    message: str = ""
+
+    def encoded(self, limit: int) -> str:
+        """Return one line of ASCII JSON within `limit` bytes. Changes that do not fit are only counted."""
+        body: dict[str, Any] = {"result": self.result, "changes": [], "more": len(self.changes)}
+        body["message"] = self.message[:LONGEST_MESSAGE]
+        while body["message"] and len(_json(body["message"])) > limit // 2:
+            body["message"] = body["message"][:-20]
+        room = limit - len(_json(body))
+        for change in sorted(self.changes, key=lambda each: (each.source, not each.interrupt)):
+            fields = {name: value for name, value in asdict(change).items() if value}
+            if limit <= LONGEST_MESSAGE:
+                fields = {k: clipped(v) if isinstance(v, str) else v for k, v in fields.items() if k != "diff"}
+            room -= len(_json(fields)) + 1
+            if room < 0:
+                break
+            body["changes"].append(fields)
+            body["more"] -= 1
+        return _json(body)
+
+
+def clipped(text: str) -> str:
+    """Return a name or value as the termination message has it."""
+    half = _LONGEST_TEXT // 2
+    return text if len(text) <= _LONGEST_TEXT else f"{text[: half - 3]}...{text[-half:]}"
+
+
+def _json(value: object) -> str:
+    return json.dumps(value, separators=(",", ":"))

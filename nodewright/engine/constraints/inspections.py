@@ -1,0 +1,103 @@
+"""With `interruptPolicy: IfNeeded`, a node starts only after a recent inspection (INS-7)."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from nodewright.api import keys
+from nodewright.api.hooks import When
+from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
+from nodewright.engine.constraints.pulls import GATHER_SECONDS, starts_together
+from nodewright.engine.inspections.jobs import is_being_changed
+from nodewright.engine.node.auxiliary_jobs import own_jobs
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.findings import boot_of
+from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.repairs import is_reachable
+from nodewright.engine.rollout.membership import membership_of
+from nodewright.model.hooks import Verdict
+from nodewright.model.reason import Code, Reason
+from nodewright.words import shortened
+
+FRESH_SECONDS: Final = 900.0
+POLL_SECONDS: Final = 3.0
+_NAMES_SHOWN: Final = 5
+_IN_LINE: Final = Reason(
+    Code.BATCH_FULL,
+    "waiting for nodes that are ahead in the rollout order; the host is inspected before its turn",
+    "those nodes finish",
+)
+
+
+def hold(situation: Situation) -> Hold | None:
+    """Hold the nodes without a recent result, and ask for the inspection of those that are next."""
+    if not situation.undecided or situation.holds.everywhere is not None:
+        return None
+    waiting = {name: node for name in situation.undecided if (node := situation.facts.get(name)) and _waits(node)}
+    # While a hook denies the batch, the same nodes stay next. Holding them again would interrupt its calls.
+    oldest = 0.0 if _is_batch_denied(situation) else situation.now - FRESH_SECONDS
+    stale = {name: node for name, node in waiting.items() if not oldest < inspected_at(node) <= situation.now}
+    is_recording = not waiting.keys().isdisjoint(situation.snapshot.busy)
+    if not stale and not is_recording:
+        return None
+    reason = _inspecting(situation)
+    held = dict.fromkeys(_slow(situation, stale), reason)
+    due = situation.select(situation.holds.plus(Hold(nodes=held), situation.facts))
+    wanted = [node.name for node in due if node.name in stale]
+    gathers = (bool(wanted) or is_recording) and _gathers(situation, due, stale)
+    held |= {node.name: reason for node in due if node.name in (waiting if gathers else stale)}
+    message = f"inspecting hosts: {shortened(sorted(held), _NAMES_SHOWN)}"
+    # Without a node that would start, each keeps the reason that it already has.
+    in_line = dict.fromkeys(waiting if gathers else stale, _IN_LINE) if due else {}
+    return Hold(
+        nodes=in_line | held,
+        condition=HoldCondition("Waiting", reason.code.value, message),
+        ask_again_at=situation.now + POLL_SECONDS if held else None,
+        inspect=tuple(wanted),
+    )
+
+
+def inspected_at(node: NodeFacts) -> float:
+    """Return the time of the oldest result that the node's interrupt depends on, or 0 if one is missing."""
+    findings = [node.inspected.findings[name] for name in node.inspected.undecided] if node.inspected else []
+    return min((each.time if each.report and each.boot == boot_of(node.node) else 0 for each in findings), default=0)
+
+
+def _waits(node: NodeFacts) -> bool:
+    """Whether an inspection can still keep the node in service. Any other node gets the declared interrupt."""
+    return node.outcome is None and is_reachable(node) and not (node.own_cordon or membership_of(node).may_continue)
+
+
+def _slow(situation: Situation, stale: Mapping[str, NodeFacts]) -> list[str]:
+    """Return the nodes whose result will take a while. Other nodes take their places."""
+    snapshot = situation.snapshot
+    late = {
+        job.metadata.labels.get(keys.LABEL_NODE)
+        for job in own_jobs(snapshot, keys.INSPECT_STAGE)
+        if not job.finished and seconds(job.metadata.creation_timestamp) + GATHER_SECONDS <= situation.now
+    }
+    shared = len(snapshot.crs) > 1
+    return [n for n, node in stale.items() if node.label in late or (shared and is_being_changed(node.node, snapshot))]
+
+
+def _gathers(situation: Situation, due: Sequence[NodeFacts], stale: Mapping[str, NodeFacts]) -> bool:
+    """Whether the inspected nodes wait for the rest of their batch. They do while results keep arriving."""
+    times = [at for node in due if node.name not in stale and (at := inspected_at(node))]
+    if not times or not starts_together(situation.scope.spec):
+        return False
+    return situation.now < min(max(times) + GATHER_SECONDS, min(times) + FRESH_SECONDS / 2)
+
+
+def _is_batch_denied(situation: Situation) -> bool:
+    replies = (situation.snapshot.hooks or {}).items()
+    return any(call.hook.when is When.BEFORE_BATCH and each.verdict is not Verdict.ALLOWED for call, each in replies)
+
+
+def _inspecting(situation: Situation) -> Reason:
+    scope = situation.scope
+    selector = f"{keys.LABEL_NAME}={keys.label_value(scope.name)},{keys.LABEL_STAGE}={keys.INSPECT_STAGE}"
+    return Reason(
+        Code.INSPECTING,
+        "checking whether the next hosts need the interrupt; the node stays in service",
+        "the inspections finish or time out. They start once no stage runs on the node",
+        command=f"kubectl get pods -n {scope.settings.namespace} -o wide -l {selector}",
+    )

@@ -1,0 +1,157 @@
+"""Starts the inspections that are due, records their results, and deletes their Jobs (INS-2, INS-4, INS-7)."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from nodewright.api import keys
+from nodewright.engine.cache.nodes import NodeCache
+from nodewright.engine.constraints.inspections import POLL_SECONDS, inspected_at
+from nodewright.engine.constraints.interface import Holds, Situation
+from nodewright.engine.inspections.capacity import RESERVED, Capacity
+from nodewright.engine.inspections.index import watched
+from nodewright.engine.inspections.jobs import is_being_changed, job_name, read_job, request_of
+from nodewright.engine.node.auxiliary_jobs import own_jobs
+from nodewright.engine.node.evidence import by_owner
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.repairs import is_reachable
+from nodewright.engine.rollout.cohorts import PREFERENCE
+from nodewright.engine.rollout.decision import Role
+from nodewright.engine.rollout.decisions import Decided
+from nodewright.engine.steps.auxiliary import AuxiliaryWrites, by_node, deletions
+from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.findings import record_reports
+from nodewright.engine.writes.starts import mounted_data
+from nodewright.model.inspection import unknown
+from nodewright.model.node_plan import JobCreate, NodePlan
+from nodewright.model.objects import Job
+from nodewright.model.outcome import Mode
+from nodewright.model.reason import Code
+from nodewright.model.snapshot import ALREADY_EXISTS
+from nodewright.model.texts import shorten
+from nodewright.model.write_key import job_key
+
+_ONLY_IF_DISRUPTIVE: Final = frozenset({
+    Code.OUTSIDE_WINDOW, Code.NODES_BUSY, Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
+})  # fmt: skip
+"""A node that waits for one of these is inspected early, because it need not wait if it needs no interrupt."""
+
+
+def plan_inspections(
+    context: Context, situation: Situation, holds: Holds, decided: Decided, cache: NodeCache, capacity: Capacity
+) -> AuxiliaryWrites:
+    """Plan the inspections. If no package asks for any, only leftover Jobs are deleted."""
+    jobs = own_jobs(context.snapshot, keys.INSPECT_STAGE)
+    if not jobs and not context.scope.inspects:
+        return AuxiliaryWrites()
+    capacity.settle(context.snapshot, context.now)
+    planner = _Planner(context, situation.facts, decided, cache)
+    planner.follow(jobs)
+    if context.mode is Mode.RUN:
+        planner.start(holds.inspect, capacity)
+    return AuxiliaryWrites(by_node(situation, planner.plans), deadlines=planner.deadlines)
+
+
+@dataclass(slots=True)
+class _Planner:
+    context: Context
+    facts: Mapping[str, NodeFacts]
+    decided: Decided
+    cache: NodeCache
+    plans: list[NodePlan] = field(default_factory=list)
+    deadlines: list[float] = field(default_factory=list)
+    occupied: set[str] = field(default_factory=set)
+    """The labels of the nodes that have their Job."""
+    kept: dict[str, list[Job]] = field(default_factory=dict)
+    """The Jobs that found something, by node label. Their logs stay until the next inspection or their TTL."""
+
+    def follow(self, jobs: Sequence[Job]) -> None:
+        """Record the results of current Jobs, and delete the others."""
+        context = self.context
+        pods = by_owner(context.snapshot.objects.auxiliary_pods(context.cr.name))
+        for job in jobs:
+            label, own = job.metadata.labels.get(keys.LABEL_NODE, ""), pods.get(job.metadata.uid, ())
+            node = next((self.facts.get(each.node.name) for each in self.cache.labelled(label)), None)
+            is_current = node is not None and job.metadata.name == job_name(context.cr, node)
+            if is_current:
+                self.occupied.add(label)
+            if node is not None and is_current and self._may_inspect(node):
+                found = read_job(job, own, context.now)
+                if isinstance(found, dict):
+                    self.plans.append(record_reports(context, node, found))
+                else:  # another NodeWright's stage triggers no reconcile
+                    self.deadlines.append(min(found, context.now + POLL_SECONDS))
+            elif not is_current and _has_result(node) and any(pod.status.phase == "Failed" for pod in own):
+                self.kept.setdefault(label, []).append(job)
+            elif is_current or job.finished or not any(pod.status.phase == "Succeeded" for pod in own):
+                self.plans += deletions(self.cache, [job], "its inspection is recorded or no longer applies")
+
+    def start(self, next_nodes: Sequence[str], capacity: Capacity) -> None:
+        """Start as many of the due inspections as may run."""
+        context, snapshot, now = self.context, self.context.snapshot, self.context.now
+        self.deadlines += self.cache.inspections.next_slots(now)
+        free, started = None, dict[str, str]()
+        for node, packages, reserve in self._due(next_nodes):
+            if not packages or node.label in self.occupied or node.name in snapshot.busy:
+                continue
+            self.deadlines.append(now + POLL_SECONDS)
+            free = capacity.free(snapshot, now) if free is None else free
+            if free - len(started) <= reserve:
+                break
+            if self._may_inspect(node):
+                started[node.name] = job_name(context.cr, node)
+                self.occupied.add(node.label)
+                self.plans.append(_create(context, node, started[node.name], packages))
+                self.plans += deletions(self.cache, self.kept.get(node.label, ()), "the next inspection begins")
+        capacity.take(context.cr.name, started, now)
+
+    def _due(self, next_nodes: Sequence[str]) -> Iterator[tuple[NodeFacts, Sequence[str], int]]:
+        """Yield the nodes by urgency, each with its packages and the number of places that it must leave free."""
+        index, now, request = self.cache.inspections, self.context.now, request_of(self.context.cr)
+        early = sorted(filter(self._is_early, self._nodes(index.undecided)), key=PREFERENCE)
+        for nodes, reserve in (([self.facts[name] for name in next_nodes], 0), (early, RESERVED)):
+            yield from ((node, node.inspected.undecided, reserve) for node in nodes if node.inspected)
+        packages = (each for cr in self.context.snapshot.crs if cr.spec for each in cr.spec.packages.values())
+        reserve = RESERVED * any(each.interrupts_if_needed for each in packages)
+        for node in sorted(self._nodes(index.candidates(now, request)), key=_oldest_first):
+            yield node, index.due(node, now, request), reserve
+
+    def _nodes(self, names: set[str]) -> Iterator[NodeFacts]:
+        return (self.facts[name] for name in names if name in self.facts)
+
+    def _is_early(self, node: NodeFacts) -> bool:
+        reason = self.decided.decisions[node.name].reason
+        is_held = reason is not None and reason.code in _ONLY_IF_DISRUPTIVE
+        return is_held and not node.own_cordon and not inspected_at(node) and is_reachable(node)
+
+    def _may_inspect(self, node: NodeFacts) -> bool:
+        if self.context.mode is not Mode.RUN or node.inspected is None or node.rebooted or not is_reachable(node):
+            return False
+        starts = self.decided.decisions[node.name].role is Role.ACTIVE
+        return not starts and not is_being_changed(node.node, self.context.snapshot)
+
+
+def _has_result(node: NodeFacts | None) -> bool:
+    """Whether the node stores a result. Without one, the name of an old Job could become current again."""
+    inspected = node.inspected if node is not None else None
+    return inspected is not None and any(each.time for each in inspected.findings.values())
+
+
+def _oldest_first(node: NodeFacts) -> tuple[int, str]:
+    return min((finding.time for _, finding in watched(node)), default=0), node.name
+
+
+def _create(context: Context, node: NodeFacts, name: str, packages: Sequence[str]) -> NodePlan:
+    from nodewright.workloads.inspection_jobs import Subject, inspection_job  # it loads a part of the agent
+
+    scope, answer = context.scope, context.snapshot.refused.get(job_key(name))
+    if answer is not None and (answer.reason != ALREADY_EXISTS or answer.lasts):
+        report = unknown(shorten(f"the inspection's Job was rejected: {answer.text}"))
+        return record_reports(context, node, dict.fromkeys(packages, report))
+    subjects = [
+        Subject(package, each.entry, mounted_data(context, each.name, package, package.version))
+        for each in (node.at_rest or node).packages
+        if each.name in packages and each.entry is not None and (package := scope.spec.packages[each.name])
+    ]
+    body = inspection_job(name, context.cr, node.node, subjects, scope.settings, crs=context.snapshot.crs)
+    return NodePlan(node.node, creates=(JobCreate(name, body, "", keys.INSPECT_STAGE, ""),))

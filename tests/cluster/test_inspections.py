@@ -1,0 +1,71 @@
+"""Previews, drift, repair and `IfNeeded` on a real API server."""
+
+import asyncio
+import json
+
+from tests.cluster.plugin import run_plugin
+from tests.cluster.scenario import Scenario, package, scenario
+from tests.unit.host.trees import manifest
+
+HOST = {"version": "1.0.0", "host": {"sysctls": {"vm.swappiness": 1}}}
+CHANGE = {"item": "sysctls[vm.swappiness]", "before": "60\x1b[2J", "after": "1"}
+DIFFERS = f"stage=inspect:fail=1,message={json.dumps({'result': 'differs', 'changes': [CHANGE]})}"
+SHOWN = "sysctls[vm.swappiness]: 60\\x1b[2J -> 1"
+
+
+async def plugin(s: Scenario, *words: str, code: int = 0) -> str:
+    done = await asyncio.to_thread(run_plugin, s.stage.cluster, words)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout
+
+
+@scenario(within=240)
+async def test_drift_of_an_image_package_is_reported_and_then_repaired_once(s: Scenario) -> None:
+    """INS-5, INS-6"""
+    drifted, _ = await s.nodes(2)
+    await s.apply({"tuning": package(driftDetection={})})
+    await s.until_status("complete", within=60)
+    s.rules(f"node={drifted},{DIFFERS}")
+    table = await plugin(s, "drift", s.name, "--now", code=1)
+    assert (SHOWN in table, table.count(" same ")) == (True, 1)
+    assert drifted in (await s.until_condition("Drifted"))["message"]
+    assert "Drifted" in await plugin(s, "status", s.name)
+    assert (s.status(), s.ran("apply")) == ("complete", 2)
+
+    await s.edit(packages={"tuning": {"driftDetection": {"mode": "Repair"}}})
+    await s.until_event("RepairFailed", within=90)
+    s.no_rules()
+    rows = json.loads(await plugin(s, "drift", s.name, "--now", "-o", "json"))
+    assert ([row["result"] for row in rows], s.ran("apply")) == (["same", "same"], 3)
+
+
+@scenario(within=180)
+async def test_a_node_is_interrupted_only_if_its_result_is_unknown_or_its_stage_asks(s: Scenario) -> None:
+    """INS-7, INS-8"""
+    nodes = live, unknown, changed = await s.nodes(3)
+    s.rules(
+        f"node={live},{DIFFERS}", f"node={unknown},stage=inspect:oom", f"node={changed},stage=config:fail=75,times=1"
+    )
+    await s.apply({"tuning": HOST | {"interrupt": {"type": "noop"}, "interruptPolicy": "IfNeeded"}})
+    await s.until_status("complete", within=150)
+    assert [s.ran("post-interrupt", node=node) for node in nodes] == [0, 1, 1]
+
+
+@scenario(within=240)
+async def test_a_preview_groups_its_results_and_leaves_nothing(s: Scenario) -> None:
+    """INS-3, INS-4"""
+    first, second, _ = await s.nodes(3)
+    s.rules(f"node=~{first}|{second},{DIFFERS}", cr="~")
+    file = s.stage.cluster.admin_kubeconfig.with_name(f"{s.name}.yaml")
+    tuning = HOST | {"interrupt": {"type": "noop"}, "interruptPolicy": "IfNeeded", "driftDetection": {"interval": "1h"}}
+    file.write_text(json.dumps(manifest(s.name, s.selector, tuning=tuning, driver=package())))
+    shown = await plugin(s, "diff", "-f", str(file), "--hosts")
+    s.no_rules(cr="~")
+    assert f"tuning on 2 nodes ({first}, {second}): differs\n    {SHOWN}\n" in shown
+    assert "driver: not inspected" in shown
+    planned = await plugin(s, "plan", "-f", str(file))
+    assert ("3 nodes in 3 batches" in planned, "72 Jobs per day" in planned) == (True, True)
+    listing = ("get", "jobs,pods,configmaps", "-A", "-o", "name", "-l", "nodewright.nvidia.com/preview")
+    while await asyncio.to_thread(s.stage.cluster.kubectl, *listing):  # noqa: ASYNC110
+        await asyncio.sleep(1)
+    assert s.cr_or_none() is None
