@@ -1,12 +1,16 @@
 """A node's health state, kept on the Node in `health_<cr>` (HLT-2)."""
 
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
 from nodewright.api import keys
 from nodewright.model.objects import Node
 from nodewright.model.reason import Code
+
+IN_SERVICE: Final = "InService"
+"""The name of the built-in check that a node can take workloads."""
 
 
 class Phase(StrEnum):

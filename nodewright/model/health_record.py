@@ -66,6 +66,8 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A digest of each package's part of the revision. It shows which packages the next revision edits (GUA-3)."""
     unproven: dict[str, UnprovenNode] = {}
     """By Node UID."""
+    changing: tuple[str, ...] = ()
+    """The packages that the unproven nodes are trying."""
     lost: tuple[str, ...] = ()
     """The unproven nodes that were deleted without a failure, since a node last passed (GUA-1)."""
     proving: dict[str, str] = {}

@@ -67,8 +67,8 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
     """A stage that needs the cordon has begun, and the node has been cordoned ever since (GUA-2)."""
     blocked_since: str = ""
     """Since when a taint, a lost label or another obstacle has kept the unproven node from finishing (GUA-1)."""
-    selector: str = ""
-    """A digest of the `nodeSelectors` that last selected the node. It tells a lost label from an edit (GUA-1)."""
+    selected_by: tuple[tuple[str, str | None], ...] = ()
+    """The labels with which the node last matched `nodeSelectors`. They tell a lost label from an edit (GUA-1)."""
     reboot: RebootRequest | None = None
     unconfirmed: str = ""
     """The boot ID that the node kept although it was asked to reboot (GUA-4)."""

@@ -114,6 +114,11 @@ def _halted(situation: Situation, review: Review) -> Reason:
     release = (
         "you apply a fixed version or configuration, the failed nodes recover or are ignored, or you raise maxFailed"
     )
+    if any(
+        is_present(uid, each, situation.facts) and situation.facts[each.name].is_blocked
+        for uid, each in review.record.failed.items()
+    ):
+        release += ". A fix reaches a tainted or unselected node only once you remove the taint or restore the label"
     if all(is_present(uid, each, situation.facts) for uid, each in review.record.failed.items()):
         return Reason(Code.TOO_MANY_FAILURES, text, release, command=f"kubectl edit nodewright {name}")
     command = f"kubectl nodewright resume {name}"
@@ -180,5 +185,5 @@ def _unknown(review: Review) -> Iterator[HoldCondition]:
         yield HoldCondition(
             "Stalled",
             Code.HEALTH_UNKNOWN.value,
-            f"{text}; fix the check, or waive it with kubectl nodewright health accept",
+            f"{text}; fix the cause, or waive it with kubectl nodewright health accept",
         )

@@ -25,15 +25,18 @@ def carried_over(context: Context, stored: HealthRecord, facts: Facts) -> Health
     failed, now = {}, context.digests
     for uid, each in stored.failed.items():
         suspects = now.keys() & (each.packages or stored.packages or now)
-        is_edited = any(stored.packages.get(name) != now[name] for name in suspects)
+        is_edited = all(stored.packages.get(name) != now[name] for name in suspects)
         node = _present(uid, each.name, facts)
         is_out_of_reach = node is None or node.is_blocked or not is_ready(node.node)
         if suspects and not (is_edited and is_out_of_reach):
             failed[uid] = replace(each, packages=tuple(sorted(suspects)), edited=True)
+    lost = stored.lost if stored.packages.items() <= now.items() else ()
     return HealthRecord(
         context.revision,
         failed,
-        failures=stored.failures if failed else 0,
+        failures=stored.failures if failed or lost else 0,
+        lost=lost,
+        changing=stored.changing,
         halted=stored.halted,
         unproven=stored.unproven,
         proving=stored.proving,
@@ -56,7 +59,9 @@ def with_failures(context: Context, record: HealthRecord, facts: Facts) -> Healt
         and (uid := node.node.metadata.uid) not in record.failed
         and node.outcome is not Outcome.ERRORING
     }
-    record = replace(record, unproven=unproven, packages=dict(context.digests) if record.failed else {})
+    changing = {name for each in unproven.values() for name in _suspects(facts[each.name])}
+    packages = dict(context.digests) if record.failed or record.lost else {}
+    record = replace(record, unproven=unproven, changing=tuple(sorted(changing)), packages=packages)
     return _resumed(record, facts, context.cr.meta.annotations)
 
 
@@ -105,7 +110,7 @@ def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> Healt
     for uid in sorted(absent - released - record.failed.keys()):
         each, last = record.unproven[uid], context.snapshot.deleted_nodes.get(uid)
         if each.sick or (last is not None and not is_ready(last) and not is_being_removed(last)):
-            record = _with_failed(record, [(uid, each.name, ())])
+            record = _with_failed(record, [(uid, each.name, record.changing)])
         else:
             record = replace(record, lost=(*record.lost, each.name)[-MOST_LOST:], failures=record.failures + 1)
     return record

@@ -14,23 +14,22 @@ from msgspec.structs import replace
 from nodewright.api import keys
 from nodewright.api.health import Health
 from nodewright.api.status import Status
-from nodewright.engine.disruption.cordon import release
+from nodewright.engine.disruption.cordon import release, takes
 from nodewright.engine.health.checks import Result, Verdict, hook_calls, is_new, run_checks
 from nodewright.engine.health.freshness import with_old_reports
 from nodewright.engine.node.facts import NodeFacts, with_health
 from nodewright.engine.node.health import is_unconfirmed
-from nodewright.engine.node.progress import seconds
+from nodewright.engine.node.progress import Progress, seconds
 from nodewright.engine.node.reboots import is_rebooting
 from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.node_status import shut
-from nodewright.model.health import Failure, NodeHealth, Phase, health_of
+from nodewright.model.health import IN_SERVICE, Failure, NodeHealth, Phase, health_of
 from nodewright.model.hooks import HookCall
 from nodewright.model.objects import Taint
 from nodewright.model.outcome import Mode
 from nodewright.model.times import rfc3339
 
-_IN_SERVICE: Final = "InService"
 _NOT_REBOOTED: Final = Failure("RebootNotConfirmed", "the node did not reboot: its boot ID is unchanged")
 
 
@@ -61,6 +60,8 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
             state = _with_obstacle(context, health, node, state, checked)
         if node.awaits_health:
             state = _advance(context, health, node, state, checked)
+        elif state.phase is Phase.SOAKING:
+            state = _soak_on(context, health, node, state, checked)
         if state != node.health:
             changed[name] = with_health(node, state)
     return Checked(
@@ -73,15 +74,15 @@ def _with_obstacle(
 ) -> NodeHealth:
     """Fail an unproven node that stays tainted or unselected for the timeout, until the obstacle is gone (GUA-1)."""
     if not node.is_blocked:
-        has_recovered = node.awaits_health and state.failure is not None and state.failure.check == _IN_SERVICE
-        return state.entering(Phase.VERIFYING) if has_recovered else state
+        has_recovered = node.awaits_health and state.failure is not None and state.failure.check == IN_SERVICE
+        return state.entering(Phase.VERIFYING) if has_recovered and state.phase is Phase.FAILED else state
     since, reason = node.pick.blocked_since if node.pick is not None else "", shut(context.scope, node)
     if not since or reason is None or state.phase is Phase.FAILED or is_being_removed(node.node):
         return state
     if context.now < (end := seconds(since) + health.timeout_seconds):
         checked.deadlines.append(end)
         return state
-    failure = Failure(_IN_SERVICE, reason.text)
+    failure = Failure(IN_SERVICE, reason.text)
     return replace(state.entering(Phase.FAILED, since=rfc3339(context.now), failure=failure), revision=context.revision)
 
 
@@ -112,10 +113,11 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         return state.entering(Phase.FAILED, since=rfc3339(context.now), failure=_NOT_REBOOTED)
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)
-    if is_being_removed(node.node) and (state.failure is None or result.verdict is Verdict.PASSES):
-        result = Result(Verdict.PENDING, "the node is being removed", _IN_SERVICE)  # neither a failure nor a canary
-    elif node.is_blocked and result.verdict is Verdict.PASSES:
-        return replace(state, passing_since="", failing_since="", failure=None)  # `_with_obstacle` decides
+    was_out = state.failure is not None and state.failure.check == IN_SERVICE
+    if obstacle := _out_of_service(context, node, state, result):
+        result = Result(Verdict.UNKNOWN, obstacle, IN_SERVICE)
+    elif was_out and result.verdict is Verdict.PASSES and state.phase is Phase.SOAKING:
+        state = state.entering(Phase.SOAKING, since=_stamp(context.now))  # time without workloads is no soak
     soaks = state.phase is Phase.SOAKING
     after, deadline = (_soak if soaks else _verify)(context, health, node, _noted(state, result, context.now), result)
     if result.verdict in (Verdict.PENDING, Verdict.UNKNOWN):
@@ -127,6 +129,29 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     return after
 
 
+def _out_of_service(context: Context, node: NodeFacts, state: NodeHealth, result: Result) -> str:
+    """Return why the node's checks prove nothing now, or "". A node that is being removed has no new failure."""
+    passes = result.verdict is Verdict.PASSES
+    if is_being_removed(node.node) and (passes or state.failure is None or state.failure.unknown):
+        return "the node is being removed"
+    if passes and node.is_blocked:
+        return "the node is tainted or no longer selected"
+    # Tools that repair nodes cordon them. A soak of an earlier release has no `packages`, and may have begun cordoned.
+    is_external = not node.own_cordon and not takes(context.scope.keys, node.node)
+    is_stopped = passes and is_external and state.phase is Phase.SOAKING and state.packages
+    return "the node was cordoned during its soak" if is_stopped else ""
+
+
+def _soak_on(context: Context, health: Health, node: NodeFacts, state: NodeHealth, checked: Checked) -> NodeHealth:
+    """Keep checking a node that soaks an earlier change while its next one waits.
+
+    A failure counts for the current revision, unless that replaces every package that the node is trying.
+    """
+    after = _advance(context, health, node, replace(state, revision=context.revision), checked)
+    is_current = any(each.name in state.packages and each.progress is Progress.COMPLETE for each in node.packages)
+    return after if after.phase is Phase.FAILED and is_current else replace(after, revision=state.revision)
+
+
 def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
     """Record a check result in the health state.
 
@@ -136,7 +161,7 @@ def _noted(state: NodeHealth, result: Result, now: float) -> NodeHealth:
         return state
     soaks, fails = state.phase is Phase.SOAKING, result.verdict is Verdict.FAILS
     if result.verdict is Verdict.PASSES:
-        passing = "" if soaks else state.passing_since or _stamp(now)
+        passing = state.passing_since or ("" if soaks and not state.failing_since else _stamp(now))
         return replace(state, passing_since=passing, failing_since="", failure=None)
     failing = state.failing_since or _stamp(now) if soaks and fails else ""
     failure = Failure(result.check, result.message, unknown=not fails, in_soak=soaks)
@@ -171,13 +196,14 @@ def _soak(
 ) -> tuple[NodeHealth, float]:
     """Return the next health state of a node in `soaking`, and the time at which to look at the node again.
 
-    The node passes the soak only at a time when every check passes.
+    The node passes the soak only when no check has failed for `stableFor`. It has `timeout` to get there.
     """
     now = context.now
     if result.verdict is Verdict.FAILS:
         end = _after(state.failing_since, health.stable_seconds)
+        end = min(end, _after(state.since, health.soak_seconds + health.timeout_seconds))
         return (state if now < end else state.entering(Phase.FAILED, since=rfc3339(now), failure=state.failure)), end
-    end = _after(state.since, health.soak_seconds)
+    end = max(_after(state.since, health.soak_seconds), _after(state.passing_since, health.stable_seconds))
     if result.verdict is Verdict.PASSES and now >= end:
         return _passed(context, node, state), 0
     return state, end

@@ -106,6 +106,9 @@ def _without_pods(node: Node, view: JobView) -> list[StageWarning]:
     began = _awaits_pod_since(view)
     if view.job.status.active or began is None:
         return []
+    if view.pods:  # a kubelet that was down reports the end of its pod only when it is back
+        ready = (seconds(each.last_transition_time) for each in node.status.conditions if each.type == "Ready")
+        began = max([began, *ready])
     cause = "a quota, pod security or an admission webhook may be rejecting the pod (see kubectl describe job)"
     text = f"Job {view.name} has no pod for {node.name}: {cause}"
     return [

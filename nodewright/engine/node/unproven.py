@@ -1,6 +1,5 @@
 """Decides whether a node has been changed but is not proven yet, and what keeps such a node from serving (GUA-1)."""
 
-import hashlib
 from collections.abc import Iterable
 from typing import Final
 
@@ -45,16 +44,21 @@ def half_done(scope: Scope, entries: Iterable[Entry]) -> set[str]:
     }
 
 
-def selector_digest(spec: NodeWrightSpec) -> str:
-    """Identify the NodeWright's `nodeSelectors`."""
-    return hashlib.sha256(spec.node_selectors.query().encode("utf-8", "surrogatepass")).hexdigest()[:8]
+def selected_by(spec: NodeWrightSpec, node: Node, pick: Pick) -> tuple[tuple[str, str | None], ...]:
+    """Return the values of the labels that `nodeSelectors` reads, as of the last time that the node matched."""
+    selector, labels = spec.node_selectors, node.metadata.labels
+    if not spec.node_selector_matcher(labels):
+        return pick.selected_by
+    read = {*selector.match_labels, *(each.key for each in selector.match_expressions)}
+    return tuple((key, labels.get(key)) for key in sorted(read))
 
 
 def is_retained(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
     """Whether a node that is no longer selected stays in the rollout, because the change may have removed its label."""
-    if spec.health is None or (pick := pick_of(cr, node)) is None or pick.selector != selector_digest(spec):
+    if spec.health is None or (pick := pick_of(cr, node)) is None:
         return False
-    return is_unproven(pick, health_of(cr, node), half_done=False)
+    before = {key: value for key, value in (node.metadata.labels | dict(pick.selected_by)).items() if value is not None}
+    return spec.node_selector_matcher(before) and is_unproven(pick, health_of(cr, node), half_done=False)
 
 
 def barred(scope: Scope, node: Node, *, unproven: bool) -> Reason | None:
@@ -67,7 +71,7 @@ def barred(scope: Scope, node: Node, *, unproven: bool) -> Reason | None:
     return Reason(
         Code.NOT_SELECTED,
         f"the node stopped matching nodeSelectors ({spec.node_selectors.query()}) during its change",
-        f"the node matches again, you accept it as healthy, or you label it {keys.IGNORE_LABEL}=true",
+        f"you restore the label so that it matches again, accept the node, or label it {keys.IGNORE_LABEL}=true",
         command=f"kubectl nodewright health accept {scope.name} {name}",
     )
 

@@ -23,7 +23,7 @@ from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
 from nodewright.engine.rollout.membership import Membership
-from nodewright.engine.rollout.out_of_service import budget_used_up
+from nodewright.engine.rollout.out_of_service import budget_used_up, has_failed
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick, after
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 
@@ -259,7 +259,7 @@ class Batch:
             self.decisions[node.name] = Decision(Role.FINISHING if node.unfinished else Role.WAITING, pick, reason)
             return
         moved = self._moved(node.pick)
-        if node.pick.outcome == "erroring" and node.unproven:
+        if node.pick.outcome == "erroring" and node.unproven and node.pick.rollout == moved.rollout:
             moved = msgspec.structs.replace(moved, retry=self._repeats(node))
         self.decisions[node.name] = Decision(Role.ACTIVE, moved, admitted=True)
         self.out_of_service.pop(node.name, None)
@@ -355,6 +355,8 @@ class Batch:
             return None if is_exempt else self._used_up()
         if self._compartment.unlimited:
             return None
+        if _can_stop(self._compartment) and (reason := self._used_up()):
+            return reason
         down = len(self.out_of_service.keys() - {node.name for node in nodes}) if self.down else 0
         if self.was_empty and self.slots + len(nodes) + down <= self.largest_domain:
             return None
@@ -466,8 +468,12 @@ class Batch:
     def _used_up(self, more: int = 0) -> Reason | None:
         """Return a reason to wait if out-of-service nodes leave no budget for another node, or None (SAF-1, SAF-2)."""
         compartment, down = self._compartment, len(self.out_of_service)
-        if not down or compartment.unlimited or _can_stop(compartment):
+        if not down or compartment.unlimited:
             return None
+        if compartment.strategy is not None and (threshold := compartment.strategy.failure_threshold) is not None:
+            # Blocked nodes fail no batch, so the threshold would never see them.
+            blocked = [each for each in self.out_of_service.values() if not has_failed(each)]
+            return budget_used_up(compartment.name, threshold, blocked) if len(blocked) >= threshold else None
         if down >= compartment.ceiling:
             return budget_used_up(compartment.name, compartment.ceiling, self.out_of_service.values())
         is_full = compartment.strategy is None and self.slots + more + down >= self._size

@@ -166,7 +166,9 @@ def _is_canary(node: NodeFacts) -> bool:
 def _unnumbered(pick: Pick | None) -> Pick | None:
     if pick is None:
         return None
-    return msgspec.structs.replace(pick, order=0, time="", claim=None, reboot=None, blocked_since="", unconfirmed="")
+    return msgspec.structs.replace(
+        pick, order=0, time="", claim=None, reboot=None, blocked_since="", unconfirmed="", selected_by=()
+    )
 
 
 def _may_start(node: NodeFacts) -> bool:

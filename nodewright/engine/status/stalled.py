@@ -6,7 +6,6 @@ from nodewright.api.keys import IGNORE_LABEL
 from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.evidence import failure_message
-from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.out_of_service import blocks_until, has_failed, is_out_of_service
 from nodewright.engine.status.conditions import (
@@ -17,6 +16,7 @@ from nodewright.engine.status.conditions import (
 )
 from nodewright.engine.status.hold_conditions import stalled_by_hold
 from nodewright.engine.status.pass_result import PassResult
+from nodewright.engine.writes.node_status import shut
 from nodewright.model.node_state import Stage
 from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.reason import Code
@@ -88,19 +88,22 @@ def _budget_used_up(result: PassResult) -> str:
 
 
 def _blocked_nodes(result: PassResult) -> Wanted | None:
-    """Return `Stalled` if unproven nodes that cannot continue have used up the budget for a stage timeout (GUA-1)."""
-    if not result.outcomes.reasons[Code.BUDGET_USED_UP]:
+    """Return `Stalled` if unproven nodes that cannot continue have held the rollout for a stage timeout (GUA-1)."""
+    if not result.outcomes.reasons[Code.BUDGET_USED_UP] and result.cr_status is not Status.BLOCKED:
         return None
     blocked = {
         name: reason
         for name, node in sorted(result.facts.items())
-        if node.outcome is Outcome.BLOCKED and is_out_of_service(node) and (reason := result.outcomes[name].reason)
+        if node.outcome is not None
+        and result.outcomes[name].status is Status.BLOCKED
+        and is_out_of_service(node)
+        and (reason := result.outcomes[name].reason)
         if blocks_until(result.outcomes[name].plan.pick, result.scope.settings) <= result.now
     }
     if not blocked:
         return None
     first = blocked[min(blocked)]
-    text = f"the budget is used up by {first_names(list(blocked), 'node')}, blocked during the change ({first.text})"
+    text = f"the change cannot finish on {first_names(list(blocked), 'node')}, which the budget counts ({first.text})"
     release = f"unblocks when {first.release}, or you label the node {IGNORE_LABEL}=true"
     return Wanted("Stalled", f"{text}; {release}", first.code.value)
 
@@ -152,14 +155,18 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
     late = [name for name in names if name in result.drains and result.drains[name].phase is Phase.TIMED_OUT]
     stages, uninstalls = dict[str, set[str]](), dict[str, set[str]]()
     unhealthy = {name: node.health for name in names if (node := result.facts[name]).awaits_health and node.health}
+    blocked = {name: reason for name in names if (reason := shut(result.scope, result.facts[name]))}
     for name in names:
         for package in result.facts[name].packages:
             if package.reason is not None and package.reason.code is Code.STAGE_FAILED:
                 failed = uninstalls if package.reason.stage in _UNINSTALLS else stages
                 failed.setdefault(name, set()).add(package.name)
-        if name not in late and name not in uninstalls and name not in unhealthy:
+        if name not in late and name not in uninstalls and name not in unhealthy and name not in blocked:
             stages.setdefault(name, set())
     texts = []
+    if blocked:
+        problem = f"no stage can run on {first_names(list(blocked), 'node')} ({blocked[min(blocked)].text})"
+        texts.append((problem, "repair the node, remove or tolerate its taint, or restore its label"))
     if unhealthy:
         first = min(unhealthy)
         where = first_names(list(unhealthy), "node")

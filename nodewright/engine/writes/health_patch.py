@@ -9,9 +9,10 @@ from nodewright.engine.node.health import applies, expected_checks, is_unconfirm
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role
+from nodewright.engine.rollout.out_of_service import has_failed
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.node_status import shut
-from nodewright.model.health import Boot, NodeHealth, Phase, dump, health_of
+from nodewright.model.health import IN_SERVICE, Boot, NodeHealth, Phase, dump, health_of
 from nodewright.model.node_plan import Event, EventType
 from nodewright.model.node_state import NodeState
 from nodewright.model.outcome import Mode
@@ -57,7 +58,8 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
         found = {check.counted: count(check.devices, facts.name) for check in health.checks if check.devices}
         now |= {key: str(amount) for key, amount in found.items() if amount is not None}
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
-    continues = before.phase is Phase.CHANGING and before.revision == context.revision and facts.unproven
+    is_open = facts.unproven and not has_failed(facts)
+    continues = before.phase is Phase.CHANGING and before.revision == context.revision and is_open
     return replace(
         state,
         unverified=is_unverified(facts.health, cordoned=facts.own_cordon and facts.node.spec.unschedulable),
@@ -82,6 +84,8 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     state, health, name = facts.health, context.scope.spec.health, context.cr.name
     if state is None or health is None or not facts.awaits_health:
         return None
+    if facts.is_blocked and (state.failure is None or state.failure.check == IN_SERVICE):
+        return shut(context.scope, facts)
     accept = f"kubectl nodewright health accept {name} {facts.name}"
     if state.phase is Phase.FAILED:
         release = (
@@ -97,8 +101,9 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         return Reason(Code.HEALTH_FAILED, state.failure_text, release, seconds(state.since) or None, command=retry)
     command = f"kubectl describe node {facts.name}"
     code, phase = state.code, "soaking" if state.phase is Phase.SOAKING else "verifying health"
-    if facts.is_blocked:
-        return shut(context.scope, facts)
+    if state.failure is not None and state.failure.check == IN_SERVICE:
+        release = f"the node takes workloads again or is deleted, or you run: {accept}"
+        return Reason(code, state.failure.message, release, seconds(state.since) or None, command=accept)
     if not state.since:
         text = f"{phase} is suspended while another NodeWright disrupts the node"
         return Reason(code, text, "that disruption ends, which restarts the health timers", command=command)

@@ -4,15 +4,17 @@ Jobs expire and node state can be reset, so neither shows reliably that a host h
 """
 
 import math
+from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from nodewright.api.nodewright import InterruptType
 from nodewright.engine.disruption.disruptive import has_begun_disruption
 from nodewright.engine.node import reboot_requests
 from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.job_views import Reboot
-from nodewright.engine.node.unproven import selector_digest
+from nodewright.engine.node.unproven import selected_by
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.rollout.out_of_service import blocks_until
 from nodewright.engine.writes.context import Context
@@ -36,7 +38,7 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
         changed=before.changed or bool(started) or facts.unproven,
         disrupted=disrupts or (has_begun_disruption(scope, facts) and not _is_in_service(facts)),
         blocked_since=before.blocked_since or rfc3339(math.ceil(now)) if is_blocked and facts.unproven else "",
-        selector="" if scope.spec.health is None else selector_digest(scope.spec),
+        selected_by=() if scope.spec.health is None else selected_by(scope.spec, facts.node, before),
     )
     if pick.blocked_since and now < (due := blocks_until(pick, scope.settings)):
         wakes.append(due)
@@ -57,7 +59,18 @@ def _with_reboot(context: Context, facts: NodeFacts, pick: Pick, starts: Starts)
     jobs, unconfirmed = facts.jobs.interrupts, pick.unconfirmed
     if any(view.reboot is Reboot.NOT_CONFIRMED for view in jobs):
         unconfirmed = facts.node.status.node_info.boot_id
-    elif starts.creates and facts.health is not None and facts.health.revision != context.revision:
-        unconfirmed = ""  # the new revision may need no reboot
+    elif (
+        unconfirmed
+        and facts.health is not None
+        and not _may_reboot(context, facts.health.packages or context.scope.order)
+    ):
+        unconfirmed = ""
     request = reboot_requests.followed(pick.reboot, facts.node, jobs, context.scope.settings, context.now)
     return replace(pick, reboot=request, unconfirmed=unconfirmed)
+
+
+def _may_reboot(context: Context, names: Iterable[str]) -> bool:
+    """Whether one of these packages is still in the spec with a reboot."""
+    packages = filter(None, map(context.scope.spec.packages.get, names))
+    interrupts = (each for package in packages for each in (package.interrupt, *package.config_interrupts.values()))
+    return any(each is not None and each.type is InterruptType.REBOOT for each in interrupts)
