@@ -26,6 +26,7 @@ nav:
       - maintenance.md
       - guarantees.md
       - health.md
+      - rollback.md
       - hooks.md
       - workloads.md
       - runtime-required.md
@@ -59,6 +60,7 @@ nav:
       - spec/lifecycle.md
       - spec/migration.md
       - spec/observability.md
+      - spec/rollback.md
       - spec/rollout.md
       - spec/runtime-required.md
       - spec/safety.md
@@ -77,6 +79,7 @@ nav:
       - design/interrupts.md
       - design/migration.md
       - design/operator.md
+      - design/rollback.md
       - design/runtime.md
       - design/simulate.md
       - design/simulation.md

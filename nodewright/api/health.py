@@ -1,5 +1,6 @@
 """`spec.health` of a NodeWright: checks, soak, halt and approval (HLT)."""
 
+from enum import StrEnum
 from functools import cached_property
 from typing import Final
 
@@ -11,6 +12,13 @@ from nodewright.api.shape import Model
 
 DEFAULT_TIMEOUT: Final = "15m"
 DEFAULT_STABLE_FOR: Final = "1m"
+
+
+class OnHalt(StrEnum):
+    """What follows a halt (RBK-7)."""
+
+    STOP = "Stop"
+    ROLLBACK = "Rollback"
 
 
 class ConditionCheck(Model):
@@ -95,6 +103,9 @@ class Health(Model):
     )
     approve_after: tuple[int, ...] = Field(
         default=(), description="Batch numbers. After each of these batches, the rollout waits for approval."
+    )
+    on_halt: OnHalt | None = Field(
+        default=None, description="Defaults to Stop. With Rollback, a halt returns the nodes to the last good revision."
     )
 
     @cached_property

@@ -45,6 +45,10 @@ DISABLE: Final = f"{PREFIX}disable"
 RESETTING_UNTIL: Final = f"{PREFIX}resetting-until"
 URGENT_UNTIL: Final = f"{PREFIX}urgent-until"
 APPROVED: Final = f"{PREFIX}approved"
+APPROVED_BY: Final = f"{PREFIX}approved-by"
+ROLLBACK: Final = f"{PREFIX}rollback"
+ROLLBACK_COUNT: Final = f"{PREFIX}rollback-count"
+ROLLBACK_CANCELLED_BY: Final = f"{PREFIX}rollback-cancelled-by"
 RESUMED: Final = f"{PREFIX}resumed"
 RESUMED_AT: Final = f"{PREFIX}resumed-at"
 INSPECT_NOW: Final = f"{PREFIX}inspect-now"
@@ -76,6 +80,7 @@ DRAIN_START_PREFIX: Final = f"{PREFIX}drainStart_"
 DRAIN_BLOCKED_PREFIX: Final = f"{PREFIX}drainBlocked_"
 DRAIN_EVICTED_PREFIX: Final = f"{PREFIX}drainEvicted_"
 HEALTH_PREFIX: Final = f"{PREFIX}health_"
+HISTORY_PREFIX: Final = f"{PREFIX}history_"
 HOLD_START_PREFIX: Final = f"{PREFIX}holdStart_"
 INSPECT_PREFIX: Final = f"{PREFIX}inspect_"
 PICK_PREFIX: Final = f"{PREFIX}pick_"
@@ -97,6 +102,7 @@ PER_CR_PREFIXES: Final = (
     PULL_PREFIX,
     WAIT_PREFIX,
     HEALTH_PREFIX,
+    HISTORY_PREFIX,
 )
 """The prefixes of the Node labels and annotations that exist once for each NodeWright.
 
@@ -150,6 +156,11 @@ def drain_evicted_key(cr: str) -> str:
 def health_key(cr: str) -> str:
     """Annotation with the node's health state, as JSON (HLT-2)."""
     return HEALTH_PREFIX + cr
+
+
+def history_key(cr: str) -> str:
+    """Annotation with the node's last changes, as JSON (RBK-2)."""
+    return HISTORY_PREFIX + cr
 
 
 def wait_key(cr: str) -> str:
@@ -239,6 +250,8 @@ RUN: Final = f"{PREFIX}run"
 INPUTS: Final = f"{PREFIX}inputs"
 INSPECTED: Final = f"{PREFIX}inspected"
 """On an inspection's Job: the names of its packages."""
+HISTORY: Final = f"{PREFIX}history"
+"""On a ControllerRevision: what happened to the revision, as JSON (RBK-2)."""
 NODE_UID: Final = f"{PREFIX}node-uid"
 BOOT_ID: Final = f"{PREFIX}boot-id"
 UNPROVEN_FAILURES: Final = f"{PREFIX}unproven-failures"

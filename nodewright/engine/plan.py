@@ -19,7 +19,9 @@ from nodewright.engine.deletion import plan as deletion
 from nodewright.engine.deletion.leftovers import homeless_jobs, leavers, leaving_picks, stale_metadata
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.health.review import review_rollout
+from nodewright.engine.history.plan import plan_history
 from nodewright.engine.rollout.predecessors import Turn, complete_by_state, is_deleting
+from nodewright.engine.status.rollback import is_unannounced
 from nodewright.engine.status.unreadable import plan_unreadable
 from nodewright.engine.status.untouched import plan_untouched
 from nodewright.engine.status.warnings import announce, config_held
@@ -132,7 +134,7 @@ class Engine:
             nodes=inspections.merged(pulls.merged(writes.plans)),
             job_deletes=homeless_jobs(cache, snapshot),
             configmap_deletes=(*configmaps.deletes, *stale_metadata(cache, snapshot)),
-            status=status_draft(result, urgent=urgent, at_once=decided.rises),
+            status=status_draft(result, urgent=urgent or is_unannounced(result), at_once=decided.rises),
             events=announce(self._cache.reported(snapshot.cr), result),
             wake_at=min((moment for moment in deadlines if moment is not None), default=None),
             shares=nodes.shares,
@@ -144,6 +146,7 @@ class Engine:
             checked=nodes.checked.nodes,
             health=None if review is None else review.record,
             demand=decided.demand,
+            history=plan_history(result, snapshot.revisions, None if review is None else review.record),
             drift=cache.inspections.counts(),
             hook_calls=holds.calls | nodes.checked.calls,
         )

@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 
 from nodewright.api import keys
+from nodewright.model.authors import Author
 from nodewright.model.objects import Node
 from nodewright.model.reason import Code
 
@@ -74,6 +75,8 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """The boot ID before the last reboot, with the checked pods that ran in that boot."""
     cordoned: bool = False
     """The node passed under another's cordon, so workloads have not tried the change (GUA-4)."""
+    accepted: Author | None = None
+    """Who passed the node with `health accept`, and what was waived (RBK-2)."""
 
     @property
     def is_checked(self) -> bool:
@@ -111,6 +114,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
             unverified=False,
             failure=failure,
             cordoned=False,
+            accepted=None,
         )
 
 

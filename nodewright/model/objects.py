@@ -391,10 +391,16 @@ class ConfigMap(msgspec.Struct, frozen=True, rename="camel", gc=False):
     data: dict[str, str] = {}
 
 
+class ManagedMeta(ObjectMeta, frozen=True, rename="camel", gc=False):
+    """Metadata that keeps `managedFields`, undecoded."""
+
+    managed_fields: msgspec.Raw = msgspec.Raw(b"[]")
+
+
 class NodeWrightObject(msgspec.Struct, frozen=True, rename="camel"):
     """A NodeWright as stored. `spec` and `status` are decoded on demand."""
 
-    metadata: ObjectMeta
+    metadata: ManagedMeta
     spec: msgspec.Raw = msgspec.Raw(b"{}")
     status: msgspec.Raw = msgspec.Raw(b"{}")
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.demand import Demand
 from nodewright.model.health_record import HealthRecord
+from nodewright.model.history_plan import HistoryPlan
 from nodewright.model.hooks import HookCall
 from nodewright.model.node_plan import ConfigMapDelete, ConfigMapWrite, Event, JobDelete, NodePlan
 from nodewright.model.outcome import NodeOutcomes
@@ -96,3 +97,4 @@ class Plan:
     """The nodes that this NodeWright wants to start. Other NodeWrights must leave budget for them (BUD-9)."""
     drift: Mapping[str, int] = field(default_factory=dict)
     """The number of nodes for the results `differs` and `unknown`. Empty without `driftDetection` (INS-5)."""
+    history: HistoryPlan = field(default_factory=HistoryPlan)

@@ -22,6 +22,8 @@ from nodewright.model.migration_hold import NO_MIGRATION_HOLD, MigrationHold
 from nodewright.model.objects import ConfigMap, Job, Node, ObjectMeta, Pod, WorkloadPod
 from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
+from nodewright.model.revisions import Revision
+from nodewright.model.rollback import Rollback
 from nodewright.model.write_key import WriteKey
 
 
@@ -41,6 +43,8 @@ class CR:
     published: Mapping[str, Any] = field(default_factory=dict)
     legible: NodeWrightSpec | None = None
     """The readable part of a spec with type errors. It is used only to find what a deletion must uninstall."""
+    rollback: Rollback | None = None
+    """If set, `spec` has the packages of the rollback's target (RBK-3)."""
 
     @property
     def name(self) -> str:
@@ -206,6 +210,8 @@ class Snapshot:
     """The last state, by UID, of the nodes that this process saw being deleted in the middle of a change (GUA-1)."""
     devices: DeviceCounts | None = None
     """None if the caller lists no ResourceSlices. `devices` checks then keep their stored result."""
+    revisions: Collection[Revision] | None = None
+    """The NodeWright's stored revisions, or None if they cannot be listed (RBK-1)."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Return the running pods that match `podNonInterruptLabels`, by node, or None if not listed yet (INT-4)."""

@@ -217,6 +217,7 @@ def _add_parts(manager: Manager, settings: Settings, outside: Outside) -> None:
     for name, informer in informers.by_name.items():
         manager.add(informer, Stage.CACHES, name=f"watch of {name}")
     manager.add(informers.maintenance, Stage.CACHES, name="watch of maintenancepolicies")
+    manager.add(informers.revisions, Stage.CACHES, name="watch of controllerrevisions")
     manager.add(legacy, Stage.CACHES, name="watch of the legacy kinds")
     manager.add(_Settled(), Stage.WARM, name="memory")
     _add_leading(manager, settings, informers.stores, catalog, legacy, recorder, outside)

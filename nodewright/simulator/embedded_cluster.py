@@ -24,6 +24,7 @@ from nodewright.api import keys
 from nodewright.api.crd import all_crds
 
 NAMESPACE: Final = "nodewright"
+CONTROLLER_REVISION = Resource("apps", "v1", "controllerrevisions", "ControllerRevision", namespaced=True)
 NODEWRIGHT: Final = Resource(keys.GROUP, keys.VERSION, keys.NODEWRIGHT_PLURAL, keys.NODEWRIGHT_KIND, namespaced=False)
 MAINTENANCE_POLICY: Final = Resource(
     keys.GROUP, keys.VERSION, keys.MAINTENANCE_POLICY_PLURAL, keys.MAINTENANCE_POLICY_KIND, namespaced=False
@@ -110,7 +111,7 @@ class EmbeddedCluster:
             self.client("controllers"),
             clock=self.clock,
             settings=self._settings,
-            collected=(CONFIG_MAP, NODEWRIGHT),
+            collected=(CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT),
             events=False,
             rng=random.Random(self._seed),
         )

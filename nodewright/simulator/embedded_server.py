@@ -23,6 +23,7 @@ from controller_runtime.testing.kubelets.log_server import Logs
 from controller_runtime.transport import Resource
 from nodewright.api import keys
 from nodewright.api.crd import all_crds
+from nodewright.simulator.embedded_cluster import CONTROLLER_REVISION
 
 NODEWRIGHT: Final = Resource(keys.GROUP, keys.VERSION, keys.NODEWRIGHT_PLURAL, keys.NODEWRIGHT_KIND, namespaced=False)
 _WINDOW: Final = 50_000
@@ -59,7 +60,7 @@ async def _serve(options: argparse.Namespace) -> None:
         controllers = Controllers(
             EmbeddedClient(server, user_agent="controllers", max_in_flight=64),
             settings=hurried(options.speed),
-            collected=(CONFIG_MAP, NODEWRIGHT),
+            collected=(CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT),
         )
         async with asyncio.TaskGroup() as group:
             running = group.create_task(controllers.run(), name="controllers")

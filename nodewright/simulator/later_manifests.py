@@ -14,10 +14,14 @@ from nodewright.api import keys
 from nodewright.api.durations import SECOND, DurationError, parse_duration
 from nodewright.api.nodewright import NodeWrightSpec, parse_nodewright_spec
 from nodewright.manifests.reader import Document, ManifestError, Manifests, read_manifests
-from nodewright.model.objects import Node
-from nodewright.operator.admission.uninstall_rules import holders, update_faults
+from nodewright.model.effective_spec import with_rollback
+from nodewright.model.objects import Node, ObjectMeta
+from nodewright.model.revisions import Revision
+from nodewright.model.snapshot import CR
+from nodewright.operator.admission.rollback_rules import edit_faults
+from nodewright.operator.admission.uninstall_rules import holders
 from nodewright.operator.caches.api_resources import NODE
-from nodewright.simulator.embedded_cluster import DEPLOYMENT_POLICY, MAINTENANCE_POLICY, NODEWRIGHT
+from nodewright.simulator.embedded_cluster import CONTROLLER_REVISION, DEPLOYMENT_POLICY, MAINTENANCE_POLICY, NODEWRIGHT
 
 _RESOURCES = {
     keys.NODEWRIGHT_KIND: NODEWRIGHT,
@@ -67,6 +71,10 @@ class _Nodes(msgspec.Struct):
     items: list[Node]
 
 
+class _Revisions(msgspec.Struct):
+    items: list[Revision]
+
+
 class Applying:
     """Applies manifests to the simulated cluster, as `kubectl apply` would.
 
@@ -90,7 +98,7 @@ class Applying:
         item = {key: value for key, value in document.fields.items() if key != "status"}
         if found.status == 200:
             live = msgspec.json.decode(found.body)
-            self._check_uninstalls(document, live.get("spec") or {})
+            self._check_uninstalls(document, live)
             item["metadata"] = self._merged(document, live["metadata"])
             request = ApiRequest(method="PUT", path=path, body=msgspec.json.encode(item))
         else:
@@ -114,14 +122,20 @@ class Applying:
         """
         if document.kind != keys.NODEWRIGHT_KIND:
             return
-        before, after = (parse_nodewright_spec(spec) for spec in (live, document.fields.get("spec") or {}))
+        before, after = (
+            parse_nodewright_spec(spec) for spec in (live.get("spec") or {}, document.fields.get("spec") or {})
+        )
         if not isinstance(before, NodeWrightSpec) or not isinstance(after, NodeWrightSpec):
             return
         nodes = {node.name: node for node in self.nodes()}
         held = holders(document.name, nodes.values())
+        stored = self._server.handle(ApiRequest(method="GET", path=CONTROLLER_REVISION.path()))
+        revisions = msgspec.json.decode(stored.body, type=_Revisions).items
+        meta = msgspec.convert(live["metadata"], ObjectMeta)
+        old, new = (with_rollback(CR(meta, spec), revisions) for spec in (before, after))
         faults = [
             document.told(fault.path, f"admission would reject it: {fault}")
-            for fault in update_faults(before, after, held, nodes)
+            for fault in edit_faults(old, new, held, nodes)
         ]
         if faults:
             raise ManifestError("\n".join(faults))

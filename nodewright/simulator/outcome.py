@@ -95,6 +95,11 @@ class CrOutcome:
     refills: Refills = field(default_factory=Refills)
 
     @property
+    def is_rolled_back(self) -> bool:
+        """Whether a rollback is in effect, so that complete nodes have an earlier revision (RBK-6)."""
+        return any(each.get("type") == "RolledBack" for each in self.conditions)
+
+    @property
     def nodes(self) -> int:
         """The number of selected nodes."""
         return sum(self.counts.values())
@@ -148,6 +153,11 @@ class Outcome:
         return self.ending is Ending.COMPLETE and any(cr.nodes for cr in self.crs)
 
     @property
+    def is_rolled_back(self) -> bool:
+        """Whether every node is complete, and some have the target of a rollback."""
+        return any(cr.is_rolled_back for cr in self.crs) and not any(cr.unfinished for cr in self.crs)
+
+    @property
     def finished_at(self) -> float | None:
         """When the last node became complete; None if the rollout is incomplete."""
         return self.seconds if self.ending is Ending.COMPLETE else None
@@ -185,6 +195,7 @@ def _plain(cr: CrOutcome) -> dict[str, Any]:
     return {
         "name": cr.name,
         "status": cr.status,
+        **({"rolledBack": True} if cr.is_rolled_back else {}),
         "finishedAt": None if cr.finished_at is None else round(cr.finished_at, 1),
         **cr.cost.to_plain(),
         "nodes": dict(sorted(cr.counts.items())),

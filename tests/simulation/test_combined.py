@@ -38,7 +38,7 @@ def assert_sound(*histories: str) -> None:
 
 @pytest.mark.parametrize("histories", [["case/*"], SAMPLE, ["0-11"]], ids=["cases", "cells", "seeds"])
 def test_the_guarantees_hold_in_a_sample(histories):
-    """GUA-1, GUA-2, GUA-3, GUA-4, GUA-5, GUA-6, GUA-7."""
+    """GUA-1, GUA-2, GUA-3, GUA-4, GUA-5, GUA-6, GUA-7, RBK-4, RBK-6."""
     assert_sound(*histories)
 
 
@@ -94,7 +94,7 @@ def test_every_two_features_meet_in_some_seed():
     features = (
         "interruptionBudget", "strategy", "maxUnavailable", '"together": true', "windows", "freezes", "soak",
         "approveAfter", "BeforeNode", "Rolling", '"prePullImages": true', "Defer", '"runtimeRequired": true',
-        '"driver.conf": "b"', '"enabled": true', "kernel",
+        '"driver.conf": "b"', '"enabled": true', "kernel", "onHalt",
     )  # fmt: skip
     texts = [json.dumps([each.crs, each.policies, each.deployment_policy]) for each in map(draw, range(500))]
     assert not [(a, b) for a in features for b in features if not any(a in text and b in text for text in texts)]
@@ -107,4 +107,4 @@ def test_the_judge_imports_nothing_of_the_product_and_reads_no_pick(path):
         ast.unparse(each) for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Import | ast.ImportFrom)
     ]
     assert not [each for each in imports if re.search(r"\b(nodewright|pick|entries|claimed)\b", each)]
-    assert set(re.findall(r"\{KEY\}/(\w+)", source)) <= {"cordon_", "status_"}
+    assert set(re.findall(r"\{KEY\}/(\w+)", source)) <= {"cordon_", "status_", "rollback"}

@@ -167,6 +167,7 @@ def builtin_types() -> Iterator[ResourceType]:
     yield _named("batch", "cronjobs", "CronJob", batch, "cj", subresources=status, categories=("all",))
     yield _named("policy", "poddisruptionbudgets", "PodDisruptionBudget", PDB_STRATEGY, "pdb", subresources=status)
     yield _named("networking.k8s.io", "networkpolicies", "NetworkPolicy", versioned, "netpol")
+    yield _named("apps", "controllerrevisions", "ControllerRevision", Strategy())
     for plural, kind, short in (
         ("deployments", "Deployment", "deploy"),
         ("replicasets", "ReplicaSet", "rs"),

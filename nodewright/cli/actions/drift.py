@@ -11,6 +11,7 @@ import msgspec
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.cli.cluster.found import Known, OnNode, is_ignored, known
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import look, operator_settings
 from nodewright.cli.failure import CommandFailed
@@ -136,7 +137,10 @@ async def _await_results(session: Session, scope: Scope) -> None:
     left: set[str] | None = None
     deadline = time.monotonic() + _PATIENCE
     while True:
-        cr, nodes = known(await session.nodewright(scope.name)), await session.nodes()  # another user may ask again
+        cr, nodes = (
+            await in_effect(session, known(await session.nodewright(scope.name))),
+            await session.nodes(),
+        )  # another user may ask again
         waiting = {node.name for node in nodes if (left is None or node.name in left) and _is_awaited(cr, scope, node)}
         if not waiting:
             return

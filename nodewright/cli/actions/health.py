@@ -3,9 +3,12 @@
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
+from msgspec.structs import replace
+
 from nodewright.api import keys
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import chosen, known
+from nodewright.cli.cluster.revisions import author
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import look
 from nodewright.cli.failure import CommandFailed
@@ -25,7 +28,8 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
     if record is None or not record.approval:
         raise CommandFailed(f'NodeWright "{name}" is not waiting for approval; see: kubectl nodewright explain {name}')
     what = f"batch {record.approval} of revision {record.revision}"
-    change = changes.of_annotation(cr, keys.APPROVED, record.request, "approved", f"the rollout continues after {what}")
+    values = {keys.APPROVED: record.request, keys.APPROVED_BY: (await author(session, record.request)).dump()}
+    change = changes.of_annotations(cr, values, "approved", f"the rollout continues after {what}")
     code = await changes.carry_out(session, [change], question=f"Approve {what}?", yes=yes)
     if record.halted:
         session.printer.note(f"the rollout is also halted by failed nodes; see: kubectl nodewright explain {name}")
@@ -47,10 +51,12 @@ async def retry(session: Session, name: str, wanted: Sequence[str], *, yes: bool
 
 async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: bool) -> int:
     """Set the health phase to `passed` on nodes that are verifying, soaking, failed, or blocked during a change."""
+    by = await author(session)
 
     def passed(state: NodeHealth, node: Node) -> NodeHealth | None:
         is_blocked = (pick := pick_of(name, node)) is not None and bool(pick.blocked_since)
-        return state.entering(Phase.PASSED) if state.is_checked or state.phase is Phase.FAILED or is_blocked else None
+        accepted = replace(state.entering(Phase.PASSED), accepted=replace(by, of=_effect(name, node)))
+        return accepted if state.is_checked or state.phase is Phase.FAILED or is_blocked else None
 
     planned = await _changes(session, name, wanted, passed, "accepted", "is not verifying, soaking or failed")
     question = f"Accept {counted(len(planned), 'node')} as healthy, and return them to service?"

@@ -8,6 +8,7 @@ from nodewright.api import keys
 from nodewright.cli.actions import node_edits, rerun_entries
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import Known, OnNode, chosen, cordoned_by, editable, is_ignored, known, touched_by
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import DryRun
@@ -45,7 +46,7 @@ _STATUS = (
 
 async def show_list(session: Session, name: str, selector: str | None) -> int:
     """List the nodes that a NodeWright selects, and any other nodes that still have its labels or annotations."""
-    cr = known(await session.nodewright(name))
+    cr = await in_effect(session, known(await session.nodewright(name)))
     table = Table(_LIST)
     for node in await session.nodes(label_selector=selector):
         if cr.selects(node) or cr.name in touched_by(node):
@@ -63,9 +64,9 @@ async def show_status(session: Session, wanted: Sequence[str], name: str | None,
     nodes = await session.nodes(label_selector=selector)
     nodes = chosen(nodes, wanted) if wanted else nodes
     crs = (
-        [known(await session.nodewright(name))]
+        [await in_effect(session, known(await session.nodewright(name)))]
         if name is not None
-        else [known(cr) for cr in await session.nodewrights()]
+        else [await in_effect(session, known(cr)) for cr in await session.nodewrights()]
     )
     table = Table(_STATUS)
     for node in nodes:
@@ -121,7 +122,7 @@ async def reset(session: Session, wanted: Sequence[str], name: str, *, yes: bool
     """Remove a NodeWright's node state from the given nodes, so that all its packages run there again (CHG-14)."""
     nodes = chosen(await session.nodes(), wanted)
     found = await session.nodewright_or_none(name)
-    cr = editable(found) if found is not None else None
+    cr = await in_effect(session, editable(found)) if found is not None else None
     edit = node_edits.reset(name, cr, force=force)
     if cr is None and all(edit(node) is None for node in nodes):
         raise CommandFailed(f'NodeWright "{name}" not found, and none of these nodes has state for it')

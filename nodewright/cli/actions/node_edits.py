@@ -21,6 +21,7 @@ from nodewright.model import node_state
 from nodewright.model.node_plan import NodePatch
 from nodewright.model.node_state import Entry, Malformed, NodeState, Stage, State
 from nodewright.model.objects import Node
+from nodewright.model.rollback import generation_of
 
 RERUN_STAGES: Final = (Stage.APPLY, Stage.CONFIG, Stage.INTERRUPT, Stage.POST_INTERRUPT)
 Edit = Callable[[Node], NodePatch | None]
@@ -55,7 +56,13 @@ def reset(
         changes |= _orphaned_cordon(node, cr, known)
         labels: dict[str, str | None] = {}
         if known is None and package is None:  # no operator will clean up; the version key stays (RTR-2)
-            left = (keys.status_key(cr), keys.drain_blocked_key(cr), keys.pick_key(cr), keys.health_key(cr))
+            left = (
+                keys.status_key(cr),
+                keys.drain_blocked_key(cr),
+                keys.pick_key(cr),
+                keys.health_key(cr),
+                keys.history_key(cr),
+            )
             changes |= {key: None for key in left if key in annotations}
             labels = {key: None for key in left if key in node.metadata.labels}
         return NodePatch(annotations=changes, labels=labels) if changes or labels else None
@@ -122,7 +129,7 @@ def update(known: Known, name: str, version: str, stage: Stage, state: State, *,
         if entry is None:
             if not add:
                 return None
-            entry = _added(known.spec, name, version, stage, generation=known.object.metadata.generation)
+            entry = _added(known.spec, name, version, stage, generation=generation_of(known.object.metadata))
         elif entry.at(stage, state) and not entry.run and not entry.restarts:
             return None
         entry = msgspec.structs.replace(entry, stage=stage, state=state, run="", restarts=0)

@@ -10,6 +10,7 @@ from nodewright.cli.actions import node_edits, rerun_entries
 from nodewright.cli.actions.node import warn_of_skipped_steps
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import Known, OnNode, chosen, editable, known, touched_by
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import Output
@@ -40,7 +41,7 @@ async def show_status(session: Session, package: str, name: str, wanted: Sequenc
     The table has one row for each node. While any node records another version than the spec, it also shows the
     installed and the wanted version. JSON and YAML have one item for each version in the node state.
     """
-    cr = known(await session.nodewright(name))
+    cr = await in_effect(session, known(await session.nodewright(name)))
     nodes = await session.nodes()
     nodes = chosen(nodes, wanted) if wanted else [n for n in nodes if cr.selects(n) or name in touched_by(n)]
     _check_package(cr, package, nodes)
@@ -161,7 +162,7 @@ async def rerun(
 ) -> int:
     """Run a package again on nodes, from the beginning or from a stage (CHG-14, INT-15)."""
     chosen_stage = _stage(stage)
-    cr = editable(await session.nodewright(name))
+    cr = await in_effect(session, editable(await session.nodewright(name)))
     spec = cr.spec.packages.get(package)
     if spec is None:
         packages = ", ".join(sorted(cr.spec.packages)) or "none"

@@ -19,6 +19,7 @@ import msgspec
 from controller_runtime.transport import Absent, BadRequest, InternalError
 from nodewright.api import keys
 from nodewright.cli.cluster.found import OnNode, chosen, known
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.model.node_state import Entry, Stage, State
@@ -63,7 +64,7 @@ class Step:
 async def show(session: Session, wanted: Wanted) -> int:
     """Print the log, and keep following it if `follow` is set."""
     stage = _stage(wanted.stage)
-    cr = known(await session.nodewright(wanted.nodewright))
+    cr = await in_effect(session, known(await session.nodewright(wanted.nodewright)))
     nodes = await session.nodes()
     if wanted.node is not None:
         nodes = chosen(nodes, [wanted.node])

@@ -10,6 +10,7 @@ from nodewright.api.versions import VersionChange, compare_versions
 from nodewright.cli.cluster.found import Known
 from nodewright.engine.node.owed import next_stage
 from nodewright.model.node_state import Entry, Stage, State
+from nodewright.model.rollback import generation_of
 
 
 def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force: bool) -> list[Entry]:
@@ -41,7 +42,7 @@ def from_stage(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entr
     if start is not stage or (force and not stage.is_interrupt) or _needs_upgrade(entry):
         return _restarted(known, entry, start, force=force)
     package = known.spec.packages[entry.name]
-    return sent_back(entry, stage, package, generation=known.object.metadata.generation, force=force)
+    return sent_back(entry, stage, package, generation=generation_of(known.object.metadata), force=force)
 
 
 def starting_stage(entry: Entry, asked: Stage) -> Stage:
@@ -108,7 +109,7 @@ def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entr
     If the stage has already started, the copy gets a new run ID, so that the operator does not reuse the running Job.
     """
     package = known.spec.packages[entry.name]
-    back = sent_back(entry, stage, package, generation=known.object.metadata.generation, force=force)
+    back = sent_back(entry, stage, package, generation=generation_of(known.object.metadata), force=force)
     has_begun = bool(entry.run) and (entry.stage is stage or _needs_upgrade(entry))
     return msgspec.structs.replace(back, run=_token(entry.run)) if has_begun else back
 

@@ -17,6 +17,7 @@ from nodewright.cli.actions.node import reset_of, warn_of_skipped_steps
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.changes import Change, Patch
 from nodewright.cli.cluster.found import Known, chosen, editable, known
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import TIMEOUT, Session
 from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import DryRun
@@ -43,7 +44,7 @@ async def reset(
             f'--package "{package}": expected PACKAGE or PACKAGE:VERSION; omit --package to reset all packages'
         )
     found = await session.nodewright_or_none(name)
-    cr = editable(found) if found is not None else None
+    cr = await in_effect(session, editable(found)) if found is not None else None
     every = await session.nodes()
     nodes = _readable(session, every, name) if wanted else every
     edit = node_edits.reset(name, cr, package=wanted or None, version=version or None, force=force)
@@ -230,7 +231,7 @@ async def update_state(
         raise WrongUsage(
             '--selector "" selects every node; omit --selector and --node to update all nodes of the NodeWright'
         )
-    cr = editable(await session.nodewright(name))
+    cr = await in_effect(session, editable(await session.nodewright(name)))
     if add and package not in cr.spec.packages:
         raise CommandFailed(f'NodeWright "{name}" has no package "{package}": {_packages(cr)}')
     nodes = await session.nodes(label_selector=selector)

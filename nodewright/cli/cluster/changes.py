@@ -50,6 +50,8 @@ class Change:
     effects: tuple[str, ...] = ()
     subresource: str | None = None
     left: str = ""
+    details: Mapping[str, object] | None = None
+    """Further keys for JSON and YAML output."""
 
     @property
     def shown_name(self) -> str:
@@ -257,6 +259,7 @@ def _item(change: Change, patch: Patch, suffix: str) -> Mapping[str, Any]:
         "name": change.name,
         "action": change.done,
         "dryRun": bool(suffix),
+        **(change.details or {}),
         "patch": [dict(operation) for operation in patch],
         **({"subresource": change.subresource} if change.subresource else {}),
     }

@@ -90,7 +90,7 @@ class Sight:
         """Return what the operator would do now. A new NodeWright is planned as if it already had its finalizer."""
         if keys.FINALIZER not in cr.meta.finalizers and cr.meta.deletion_timestamp is None:
             meta = msgspec.structs.replace(cr.meta, finalizers=(*cr.meta.finalizers, keys.FINALIZER))
-            cr = CR(meta=meta, spec=cr.spec, faults=cr.faults, published=cr.published)
+            cr = replace(cr, meta=meta)
         return self.engine.plan(self.snapshot(cr), self.now)
 
 
@@ -176,6 +176,7 @@ async def look(session: Session, name: str, proposed: NodeWrightSpec | None = No
         fill(stores.jobs, resources.JOB, label=keys.LABEL_NAME),
         fill(stores.pods, resources.POD, label=keys.LABEL_NAME),
         fill(stores.configmaps, resources.CONFIG_MAP, label=keys.LABEL_NAME),
+        fill(stores.revisions, resources.CONTROLLER_REVISION, label=keys.LABEL_NAME),
         fill(stores.metadata, resources.CONFIG_MAP, label=keys.NODE_META_LABEL),
     )
     catalog = Catalog(stores)

@@ -3,6 +3,7 @@
 import json
 import shlex
 from collections import Counter
+from collections.abc import Iterable
 from typing import Final
 
 from nodewright.api import keys
@@ -11,29 +12,40 @@ from nodewright.model.node_state import Malformed, State
 from nodewright.model.objects import Node
 from nodewright.model.plan import Plan
 from nodewright.model.reason import Code
+from nodewright.model.revisions import Revision, last_good, owned_by
 from nodewright.model.snapshot import CR
 from nodewright.words import counted
+from nodewright.workloads.revisions import packages_digest
 
 EARLIER_VERSIONS: Final = "EarlierVersions"
 _SHOWN: Final = 3
 
 
-def earlier_versions(cr: CR, plan: Plan) -> dict[str, str]:
+def earlier_versions(cr: CR, plan: Plan, revisions: Iterable[Revision] = ()) -> dict[str, str]:
     """Return `{title: text}` for `explain`. The text lists the package versions on nodes that are not changed yet.
 
-    The result is empty unless the rollout is halted and the halt keeps nodes waiting.
+    The result is empty unless the rollout is halted.
     """
-    if plan.health is None or not plan.health.halted:
+    if plan.health is None or not plan.health.halted or (cr.rollback is not None and cr.rollback.is_whole):
         return {}
     waiting = (each for each in plan.outcomes.values() if each.reason and each.reason.code is Code.TOO_MANY_FAILURES)
     found = Counter(_installed(cr, each.plan.node) for each in waiting)
+    rollback = _rollback(cr, revisions)
     if not found:
-        return {}
+        return {EARLIER_VERSIONS: f"to roll back, {rollback}"} if rollback else {}
     texts = [
         f"{versions or 'none of the packages'} ({counted(n, 'node')})" for versions, n in found.most_common(_SHOWN)
     ]
-    back = f". To roll back, {_way_back(cr)}" if any(found) else ""
+    back = f". To roll back, {rollback or _way_back(cr)}" if rollback or any(found) else ""
     return {EARLIER_VERSIONS: f"the nodes that this rollout has not changed still have {'; '.join(texts)}{back}"}
+
+
+def _rollback(cr: CR, revisions: Iterable[Revision]) -> str:
+    written = cr.spec if cr.rollback is None else cr.rollback.written
+    target = last_good(owned_by(cr.meta, revisions), other_than=packages_digest(written)) if written else None
+    if target is None or target.problem:
+        return ""
+    return f"return to the good revision {target.revision} with: kubectl nodewright rollback {cr.name}"
 
 
 def _way_back(cr: CR) -> str:

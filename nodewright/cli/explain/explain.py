@@ -41,6 +41,7 @@ SHOWN: Final = 40
 """The maximum number of nodes listed individually. Above it, nodes are grouped by reason, except with `-o wide`."""
 _CONFIG_UPDATE_HELD: Final = "ConfigUpdateHeld"
 TOLD: Final = (
+    "RolledBack",
     "Stalled",
     "DeletionBlocked",
     "RolloutStopped",
@@ -123,7 +124,7 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
     if cr.spec is None or (not plan.outcomes and cr.faults):
         faults = "; ".join(str(fault) for fault in cr.faults)
         return Explanation(cr.name, _status(plan), 0, 0, _conditions(plan) | {"InvalidSpec": faults}, held, silent)
-    status, conditions = _status(plan), _conditions(plan) | earlier_versions(cr, plan)
+    status, conditions = _status(plan), _conditions(plan) | earlier_versions(cr, plan, sight.catalog.revisions(cr.name))
     if not held and (untaken := takeover_reason(cr)) is not None:
         status = Status.WAITING.value if status == Status.COMPLETE.value else status
         conditions |= {untaken.code.value: untaken.text}

@@ -21,6 +21,7 @@ from nodewright.cli.explain.explain import DUE, Explanation, explain, grouped
 from nodewright.cli.explain.held import Held
 from nodewright.cli.explain.policies import StoredPolicy, print_policies, read_policies
 from nodewright.cli.explain.refusals import refusals
+from nodewright.cli.explain.versions import Versions, print_versions, versions_of
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Printer, Table
 from nodewright.cli.progress.watch import View
@@ -69,13 +70,17 @@ async def show(session: Session, name: str | None) -> int:
     """Print the overview; the exit code is 0 whatever the state of the rollouts."""
     crs = await session.nodewrights() if name is None else [await session.nodewright(name)]
     rollouts = sorted([await _rollout(session, cr) for cr in crs], key=lambda each: (each.priority, each.view.name))
-    policies = await _policies_by_name(session, crs) if session.flags.output in (Output.JSON, Output.YAML) else {}
+    nodes = [msgspec.json.decode(raw, type=Node) for raw in await listed(session, resources.NODE)] if crs else []
+    versions = {cr.name: versions_of(cr, nodes) for cr in map(known, crs)}
+    for_programs = session.flags.output in (Output.JSON, Output.YAML)
+    policies = await _policies_by_name(session, crs, nodes) if for_programs else {}
     table = Table(_COLUMNS)
     for rollout in rollouts:
-        _add(table, rollout, policies.get(rollout.view.name, ()))
+        _add(table, rollout, policies.get(rollout.view.name, ()), versions[rollout.view.name])
     session.printer.table(table, empty='The cluster has no NodeWright. Run "nodewright init" to print an example.')
     if session.flags.output.is_for_people and not session.flags.no_headers:
         _print_budgets(session.printer, rollouts)
+        print_versions(session.printer, versions)
         print_policies(session.printer, await read_policies(session))
         _print_reasons(session.printer, rollouts)
     due = ((each.view.name, reason.nodes) for each in rollouts for reason in each.reasons if reason.code == DUE)
@@ -99,12 +104,13 @@ async def _rollout(session: Session, cr: NodeWrightObject) -> _Rollout:
     return _Rollout(view, spec.priority, spec.deployment_policy, deleting, reasons)
 
 
-async def _policies_by_name(session: Session, crs: Sequence[NodeWrightObject]) -> dict[str, list[StoredPolicy]]:
+async def _policies_by_name(
+    session: Session, crs: Sequence[NodeWrightObject], nodes: Sequence[Node]
+) -> dict[str, list[StoredPolicy]]:
     """Map each NodeWright's name to the MaintenancePolicies that select at least one of its nodes."""
     policies = await read_policies(session) if crs else []
     if not policies:
         return {}
-    nodes = [msgspec.json.decode(raw, type=Node) for raw in await listed(session, resources.NODE)]
     found = {}
     for cr in map(known, crs):
         labels = [node.metadata.labels for node in nodes if cr.selects(node)]
@@ -125,10 +131,12 @@ def _reasons(found: Explanation) -> list[_Reason]:
         text, (first, *_) = groups[0]
         message = text if len(groups) == 1 else f"for example on {first.node}, {first.text}"
         reasons.append(_Reason(code, message, sorted(member.node for _, members in groups for member in members)))
+    if reasons and "RolledBack" in found.conditions:
+        reasons.insert(0, _Reason("RolledBack", found.conditions["RolledBack"]))
     return reasons or [_Reason(code, message) for code, message in found.conditions.items()]
 
 
-def _add(table: Table, rollout: _Rollout, policies: Sequence[StoredPolicy]) -> None:
+def _add(table: Table, rollout: _Rollout, policies: Sequence[StoredPolicy], versions: Versions) -> None:
     view = rollout.view
     complete, total = view.counts
     status = "deleting" if rollout.deleting else view.status.status or Status.UNKNOWN.value
@@ -142,6 +150,7 @@ def _add(table: Table, rollout: _Rollout, policies: Sequence[StoredPolicy]) -> N
         "compartments": {
             name: each.model_dump(by_alias=True) for name, each in sorted(view.status.compartment_statuses.items())
         },
+        "versions": versions,
         "maintenancePolicies": [each.to_plain() for each in policies],
         "reasons": [{"reason": r.code, "message": r.message, "nodes": list(r.nodes)} for r in rollout.reasons],
     }

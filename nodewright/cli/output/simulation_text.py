@@ -286,6 +286,8 @@ def print_summary(console: Console, outcome: Outcome, *, wall: float) -> None:
         head, style = f"Every node is complete: {took} simulated", "green"
     elif outcome.ending is Ending.COMPLETE:
         head, style = "No node is selected: check nodeSelectors against the nodes' labels", "bold red"
+    elif outcome.is_rolled_back:
+        head, style = f"The rollout was rolled back: {took} simulated", "bold yellow"
     elif outcome.ending is Ending.STUCK:
         head, style = f"The rollout is stalled and needs your action: {took} simulated", "bold red"
     else:

@@ -17,6 +17,7 @@ from nodewright.model import node_state, pick
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.pick import Pick
+from nodewright.model.rollback import generation_of
 from nodewright.model.snapshot import CR
 from nodewright.operator.caches.informers import BY_CR_AND_NODE
 
@@ -65,7 +66,7 @@ def complete_node(sight: Sight, cr: CR, name: str, its: Pick, number: int, more:
             image=spec.image,
             stage=Stage.POST_INTERRUPT if spec.interrupt is not None else Stage.CONFIG,
             state=State.COMPLETE,
-            generation=cr.meta.generation,
+            generation=generation_of(cr.meta),
         )
         for package, spec in cr.spec.packages.items()
         if not (spec.uninstall.enabled and spec.uninstall.apply)

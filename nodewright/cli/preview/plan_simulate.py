@@ -15,6 +15,9 @@ import typer
 
 from controller_runtime.transport import Resource
 from nodewright.api import keys
+from nodewright.api.nodewright import config_key_matches
+from nodewright.cli.cluster.found import known
+from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session, run
 from nodewright.cli.cluster.view import listed
 from nodewright.cli.failure import INTERRUPTED, CommandFailed
@@ -27,6 +30,8 @@ from nodewright.cli.preview.plan import foresee_all
 from nodewright.cli.preview.plan_text import print_foreseen
 from nodewright.cli.simulate import play_before, start_now
 from nodewright.manifests.reader import Document, ManifestError, check_documents, documents_in
+from nodewright.model.objects import NodeWrightObject
+from nodewright.model.revisions import packages_of
 from nodewright.operator.caches import api_resources as resources
 from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.durations import Durations
@@ -86,9 +91,32 @@ async def _request(session: Session, documents: Sequence[Document]) -> Request:
     except NodesError as error:
         raise CommandFailed(f"the cluster {error}") from None
     statuses: dict[str, Mapping[str, Any]] = {}
-    manifests = check_documents([*documents, *await _others(session, documents, statuses)])
+    documents = [*documents, *await _others(session, documents, statuses)]
+    manifests = check_documents([await _in_effect(session, each) for each in documents])
     pods = await _pods(session, nodes)
     return Request(manifests=manifests, nodes=nodes, pods=pods, statuses=statuses, start=start_now([manifests]))
+
+
+async def _in_effect(session: Session, document: Document) -> Document:
+    """Replace a rollback with its packages, since the simulated cluster has no stored revisions."""
+    metadata = document.fields["metadata"]
+    if document.kind != keys.NODEWRIGHT_KIND or keys.ROLLBACK not in (metadata.get("annotations") or ()):
+        return document
+    cr = await in_effect(session, known(msgspec.json.decode(json.dumps(document.fields), type=NodeWrightObject)))
+    packages = {name: _with_own_interrupts(each) for name, each in packages_of(cr.spec).items()}
+    session.printer.note(f"NodeWright {document.name}: its rollback is simulated as an ordinary edit")
+    annotations = {key: text for key, text in metadata["annotations"].items() if key != keys.ROLLBACK}
+    spec = {**document.fields["spec"], "packages": packages}
+    return replace(
+        document, fields={**document.fields, "metadata": metadata | {"annotations": annotations}, "spec": spec}
+    )
+
+
+def _with_own_interrupts(package: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Leave out the `configInterrupts` of withdrawn keys, which a manifest cannot have."""
+    interrupts, files = package.get("configInterrupts", {}), package.get("configMap", ())
+    kept = {key: each for key, each in interrupts.items() if any(config_key_matches(key, name) for name in files)}
+    return {**package, "configInterrupts": kept} if interrupts else package
 
 
 async def _pods(session: Session, nodes: MadeNodes) -> MadePods:

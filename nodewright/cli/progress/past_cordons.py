@@ -1,4 +1,4 @@
-"""Estimates when a node was cordoned and uncordoned, for `report` (WRK-10). The cluster records neither time."""
+"""Estimates when a node was cordoned and uncordoned, for `report` (WRK-10). Used if the node has no history."""
 
 from collections.abc import Sequence
 

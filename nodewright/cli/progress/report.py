@@ -20,6 +20,7 @@ from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import Output
 from nodewright.cli.output.simulation_text import cost_lines
 from nodewright.cli.progress.past_cordons import completed_at, last_cordon
+from nodewright.cli.progress.recorded import Recorded, cordons_of, latest_changes, notes_of, with_lost_failures
 from nodewright.engine.node.progress import seconds
 from nodewright.model import pick
 from nodewright.model.maintenance import nodes_that_go_together
@@ -166,12 +167,15 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
     spans, notes = _kept_spans(sight, cr, pods, outcomes)
     moments = [seconds(found.time) for found in picks.values() if found is not None]
     moments += [span.start for each in spans.values() for span in each]
+    recorded = latest_changes(cr.name, (each.plan.node for each in outcomes.values()))
+    moments += [seconds(changes[0].started) for changes in recorded.values()]
+    notes += notes_of(recorded, (name for name, found in picks.items() if found is not None))
     began = min(moments, default=seconds(cr.meta.creation_timestamp))
     clock = [0.0]
     timeline = Timeline(lambda: clock[0], epoch=began)
     for name in sorted(outcomes, key=lambda name: _picked_at(picks[name])):
         _tell(timeline, clock, cr.name, name, outcomes[name], picks[name], spans.get(name, []), began)
-    _add_cordons(sight, cr, timeline, picks, spans, began)
+    _add_cordons(sight, cr, timeline, picks, spans, began, recorded)
     clock[0] = sight.now - began
     bare = [name for name, outcome in outcomes.items() if outcome.status.value == COMPLETE and name not in spans]
     if bare:
@@ -184,9 +188,9 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
     outcome = Outcome(
         seed=0,
         nodes=len(outcomes),
-        ending=Ending.TIME if found.finished_at is None else Ending.COMPLETE,
+        ending=Ending.TIME if found.finished_at is None else Ending.STUCK if cr.rollback else Ending.COMPLETE,
         seconds=sight.now - began if found.finished_at is None else found.finished_at,
-        crs=(found,),
+        crs=(with_lost_failures(found, recorded, spans),),
         notes=tuple(notes),
     )
     if policies:
@@ -203,6 +207,7 @@ def _add_cordons(
     picks: Mapping[str, Pick | None],
     spans: Mapping[str, Sequence[Span]],
     began: float,
+    recorded: Recorded,
 ) -> None:
     """Add each node's most recent cordon to the timeline.
 
@@ -211,9 +216,11 @@ def _add_cordons(
     """
     for name, picked in picks.items():
         node, track = sight.stores.nodes.get(name), timeline.track(cr.name, name)
+        track.cordons += [(start - began, end and end - began) for start, end in cordons_of(recorded.get(name, ()))]
         if picked is None or node is None or cr.spec is None:
             continue
-        if found := last_cordon(cr.name, cr.spec, node, seconds(picked.time), spans.get(name, ())):
+        found = last_cordon(cr.name, cr.spec, node, seconds(picked.time), spans.get(name, ()))
+        if found and name not in recorded:
             track.cordons.append((found[0] - began, None if found[1] is None else found[1] - began))
         if track.complete and (at := completed_at(cr.name, node) - began) > track.last.at:
             start = Saying(max(0.0, seconds(picked.time) - began), "in_progress")

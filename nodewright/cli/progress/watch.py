@@ -92,6 +92,12 @@ class View:
         """Whether the rollout is complete for the current spec."""
         return self.status.status == "complete" and self.status.observed_generation == self.generation
 
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether a rollback of the current spec has ended (RBK-6)."""
+        shown = ((c.type, c.status, c.reason, c.observed_generation) for c in self.status.conditions)
+        return ("Stalled", "True", "RolledBack", self.generation) in shown
+
     def nodes(self, status: str) -> list[str]:
         """Return the sorted names of the nodes that have this Status."""
         return sorted(name for name, item in self.status.node_status.items() if item == status)
@@ -115,7 +121,7 @@ async def show_with_page(session: Session, name: str | None) -> int:
 
 
 async def show(session: Session, name: str | None) -> int:
-    """Show progress until all watched rollouts are complete."""
+    """Show progress until all watched rollouts are complete or rolled back. The exit code is 1 after a rollback."""
     flags = session.flags
     if not flags.output.is_for_people:
         raise WrongUsage(f'watch does not support -o {flags.output.value}; use "kubectl get nodewrights -w -o json"')
@@ -141,8 +147,8 @@ async def show(session: Session, name: str | None) -> int:
         for view in views:
             paces.setdefault(view.name, Pace()).add(now, view.counts[0])
         screen.draw(views, paces)
-        if all(view.done for view in views):
-            return 0
+        if all(view.done or view.is_rolled_back for view in views):
+            return int(any(view.is_rolled_back for view in views))
         await asyncio.sleep(pause)
 
 
@@ -171,7 +177,7 @@ class Screen:
             return
         for view in views:
             line = sentence(view, paces[view.name])
-            core = line.partition(" (")[0]
+            core = sentence(view, Pace())
             if self._told.get(view.name) != core:
                 self._told[view.name] = core
                 self._session.printer.line(f"{datetime.now().astimezone():%H:%M:%S} {line}")
@@ -205,7 +211,9 @@ def sentence(view: View, pace: Pace) -> str:
         names = view.nodes(status)
         if names:
             parts.append(f"{len(names)} {status}" + (f": {shortened(names, NAMES)}" if status != "in_progress" else ""))
-    parts += [f"{kind.lower()}: {message}" for kind in ("Stalled", "Waiting") if (message := view.message(kind))]
+    parts += [
+        f"{kind.lower()}: {message}" for kind in ("RolledBack", "Stalled", "Waiting") if (message := view.message(kind))
+    ]
     left = _left(view, pace)
     return ", ".join(parts) + (f" ({left})" if left else "")
 
@@ -228,7 +236,7 @@ def screen(view: View, pace: Pace, *, width: int) -> list[str]:
         nodes = view.nodes(status)
         if nodes:
             lines.append(f"  {len(nodes)} {status}: {shortened(nodes, NAMES)}")
-    for kind in ("Stalled", "DrainBlocked", "RolloutStopped", "Waiting"):
+    for kind in ("RolledBack", "Stalled", "DrainBlocked", "RolloutStopped", "Waiting"):
         message = view.message(kind)
         if message:
             lines.append(f"  {kind}: {message}")

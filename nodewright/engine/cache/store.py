@@ -12,6 +12,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.rollout.predecessors import KeptTurns
 from nodewright.engine.status.warnings import Reported
 from nodewright.model.objects import Node
+from nodewright.model.rollback import generation_of
 from nodewright.model.snapshot import CR, PlanSettings, Snapshot
 
 T = TypeVar("T")
@@ -106,5 +107,5 @@ class EngineCache:
 
 def _is_scope_of(scope: Scope, cr: CR) -> bool:
     meta = cr.meta
-    current = (meta.uid, meta.generation, meta.deletion_timestamp is not None)
+    current = (meta.uid, generation_of(meta), meta.deletion_timestamp is not None)
     return scope.spec is cr.spec and (scope.uid, scope.generation, scope.deleting) == current

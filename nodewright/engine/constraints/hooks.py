@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from nodewright.api.hooks import When
 from nodewright.api.workloads import Pacing
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_status_in_flight
+from nodewright.engine.disruption.disruptive import is_rescued
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decisions import Decided
@@ -153,7 +154,7 @@ class _Asking:
             return False
         earlier = situation.holds.nodes.get(node.name)
         is_free = situation.holds.everywhere is None if earlier is None else earlier.code in _REFUSED
-        return is_free and node.name not in situation.new
+        return is_free and node.name not in situation.new and not is_rescued(situation.scope, node)
 
     def _is_picked_as_a_whole(self, compartment: Compartment) -> bool:
         is_rolling = self._situation.scope.spec.pacing is Pacing.ROLLING and compartment.strategy is None

@@ -14,7 +14,7 @@ from nodewright.api import keys
 from nodewright.api.calendar import next_common_window, next_opening
 from nodewright.api.instants import parse_instant
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
-from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive
+from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive, is_rescued
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress
@@ -137,7 +137,8 @@ def _closed_nodes(situation: Situation, policies: Sequence[Maintenance]) -> Iter
         if node.complete or node.ignored or not _has_stages_left(node) or _is_new(situation, node):
             continue
         selecting = tuple([each for each in policies if each.selects(node.node.metadata.labels)])
-        if selecting and (closure := closure_of(selecting, is_disruptive(situation.scope, node))) is not None:
+        needs_window = is_disruptive(situation.scope, node) and not is_rescued(situation.scope, node)
+        if selecting and (closure := closure_of(selecting, needs_window)) is not None:
             yield node, closure
 
 

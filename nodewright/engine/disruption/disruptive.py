@@ -23,6 +23,13 @@ def has_begun_disruption(scope: Scope, node: NodeFacts) -> bool:
     return any(_has_begun(scope, each) for each in node.packages)
 
 
+def is_rescued(scope: Scope, node: NodeFacts) -> bool:
+    """Whether a rollback finds the node out of service, so that no window or hook holds it (RBK-5)."""
+    if not scope.rolls_back or not node.node.spec.unschedulable:
+        return False
+    return not node.own_cordon or has_begun_disruption(scope, node)
+
+
 def _is_disruptive(scope: Scope, facts: PackageFacts) -> bool:
     if facts.progress in (Progress.COMPLETE, Progress.AWAY) or facts.entry is None or facts.stage is None:
         return False

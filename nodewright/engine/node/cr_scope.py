@@ -1,7 +1,7 @@
 """The data of a NodeWright that node evaluation needs, computed once per generation."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec, Package
@@ -9,9 +9,12 @@ from nodewright.api.shape import Fault
 from nodewright.api.tolerations import EQUAL, Toleration
 from nodewright.engine.node.obstacles import Obstacles, obstacles
 from nodewright.engine.node.package_order import package_order
+from nodewright.model.node_state import NodeState
 from nodewright.model.objects import Taint
+from nodewright.model.rollback import Rollback, generation_of
 from nodewright.model.snapshot import CR, PlanSettings
 from nodewright.workloads.claims import package_label
+from nodewright.workloads.revisions import packages_digest
 
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"
 _LIFECYCLE_TAINTS = frozenset({"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"})
@@ -40,6 +43,7 @@ class NodeKeys:
     health: str = ""
     wait: str = ""
     inspect: str = ""
+    history: str = ""
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
@@ -59,6 +63,7 @@ class NodeKeys:
             cr=cr,
             health=keys.health_key(cr),
             wait=keys.wait_key(cr),
+            history=keys.history_key(cr),
             inspect=keys.inspect_key(cr),
             pull=keys.pull_key(cr),
             pick=keys.pick_key(cr),
@@ -71,7 +76,7 @@ class NodeKeys:
 class Scope:
     """The spec and settings of one NodeWright, prepared for evaluating its nodes.
 
-    A `Scope` stays the same for one `metadata.generation`, and is compared by identity.
+    A `Scope` stays the same for one generation of the effective spec, and is compared by identity.
     """
 
     name: str
@@ -87,6 +92,7 @@ class Scope:
     uninstalls: frozenset[str] = frozenset()  # packages to uninstall wherever they are installed (CHG-7, CHG-11)
     deleting: bool = False
     inspects: bool = False  # a package has `driftDetection` or `IfNeeded` (INS)
+    rollback: Rollback | None = None
 
     @staticmethod
     def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings) -> "Scope":
@@ -95,7 +101,7 @@ class Scope:
         return Scope(
             name=cr.meta.name,
             uid=cr.meta.uid,
-            generation=cr.meta.generation,
+            generation=generation_of(cr.meta),
             spec=spec,
             settings=settings,
             keys=NodeKeys.of(cr.meta.name),
@@ -109,8 +115,34 @@ class Scope:
                 if package.uninstall.enabled and (package.uninstall.apply or deleting)
             ),
             deleting=deleting,
+            rollback=None if deleting else cr.rollback,
             inspects=not deleting and any(p.drift_detection or p.interrupts_if_needed for p in spec.packages.values()),
         )
+
+    @property
+    def written(self) -> NodeWrightSpec:
+        """The spec as the user applied it."""
+        return self.spec if self.rollback is None else self.rollback.written
+
+    @property
+    def rolls_back(self) -> bool:
+        """Whether all work is that of a rollback (RBK-5)."""
+        return self.rollback is not None and self.rollback.is_whole
+
+    @property
+    def digest(self) -> str:
+        """Identifies the stored revision that the nodes get (RBK-1)."""
+        return self.rollback.request.digest if self.rollback and self.rolls_back else packages_digest(self.written)
+
+    @property
+    def withdraws_config(self) -> bool:
+        """Whether a replaced configuration stops spreading, instead of reaching every node first (GUA-3, RBK-4)."""
+        return self.spec.health is not None or self.rollback is not None
+
+    def with_downgrades(self, entries: NodeState) -> "Scope":
+        """Return the scope for one node, where a rollback may first uninstall the withdrawn versions (RBK-4)."""
+        names = self.rollback and {each.name for each in entries.values() if self.rollback.uninstalls(each)}
+        return replace(self, uninstalls=self.uninstalls | names) if names else self
 
     @property
     def is_batched(self) -> bool:
@@ -121,6 +153,8 @@ class Scope:
     def asks_the_same(self, other: "Scope") -> bool:
         """Whether both `Scope`s require the same work on every node. Their budget and DeploymentPolicy may differ."""
         if (self.uid, self.deleting, self.obstacles.invalid) != (other.uid, other.deleting, other.obstacles.invalid):
+            return False
+        if self.rollback is not other.rollback:
             return False
         fields = NodeWrightSpec.model_fields.keys() - _ABOUT_BATCHES
         return self.spec is other.spec or all(getattr(self.spec, f) == getattr(other.spec, f) for f in fields)

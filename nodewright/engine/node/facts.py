@@ -231,9 +231,9 @@ def evaluate(
         entries = unsent = _followed(scope, entries, views)
         if configs and entries:
             entries = follow_config(scope, entries, configs, ignored=ignored)
-            views = views if scope.spec.health is None else with_fixed_config(entries, views, configs)
+            views = with_fixed_config(entries, views, configs) if scope.withdraws_config else views
         entries = {**entries, **reruns} if reruns else entries
-        packages = packages_of(scope, node, entries, views, held)
+        packages = packages_of(scope.with_downgrades(entries), node, entries, views, held)
         inspected = read_findings(scope, node, packages, configs) if scope.inspects else None
         packages = tuple([with_decision(scope, each, inspected.findings if inspected else {}) for each in packages])
         packages, group = form_groups(scope, packages, views, node.metadata.name)
@@ -418,9 +418,10 @@ def _at_work(scope: Scope, entry: Entry) -> bool:
 
 
 def _followed(scope: Scope, entries: NodeState, views: NodeJobs) -> NodeState:
-    entries = follow_cancels(scope, entries)
+    entries = follow_cancels(scope.with_downgrades(entries), entries)
     label_of = {key: package_label(e.name, e.version) for key, e in entries.items()}
     entries = forget_unbegun(scope, entries, label_of, views.own)
+    scope = scope.with_downgrades(entries)
     entries = follow_versions(scope, entries, {v.claim.package for v in views.own}, label_of)
     entries = follow_interrupts(scope.spec.packages, entries)
     entries = follow_reruns(scope.spec.packages, entries)

@@ -64,7 +64,7 @@ def package_facts(
     # A configuration change holds only entries at config or later; apply continues (CHG-2).
     if held is not None and held.stage == Stage.CONFIG and stage in (Stage.APPLY, Stage.UPGRADE):
         held = None
-    if held is not None and held.code is Code.CONFIG_HELD and stage is Stage.POST_INTERRUPT and scope.spec.health:
+    if held is not None and held.code is Code.CONFIG_HELD and stage is Stage.POST_INTERRUPT and scope.withdraws_config:
         held = None  # the host has been interrupted, and the next configuration may not lead to this stage (GUA-3)
     job_name = scope.job_name(package, name, stage, node)
     view = jobs.named(job_name)

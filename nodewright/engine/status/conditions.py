@@ -17,7 +17,7 @@ OURS = frozenset({
     "Ready", "ApplyPackage", "PackageSkipped", "TaintNotTolerable", "NodesIgnored", "DeploymentPolicyNotFound",
     "Blocked", "DrainBlocked", "DeletionBlocked", "NodeStateMalformed", "ImagePullFailed", "StatusTruncated", "Stalled",
     "RolloutStopped", "Unsupported", "NodesUnresponsive", "LegacyHold", "UninstallInProgress", "UninstallFailed",
-    "Waiting", "RebootNotConfirmed", "Drifted",
+    "Waiting", "RebootNotConfirmed", "RolledBack", "Drifted",
 })  # fmt: skip
 """The condition types that the operator owns (ROL-23). Conditions of other types are left unchanged."""
 

@@ -21,6 +21,7 @@ from nodewright.engine.status.drain_conditions import drain_conditions
 from nodewright.engine.status.drift import drift_conditions
 from nodewright.engine.status.hold_conditions import hold_conditions
 from nodewright.engine.status.pass_result import CompartmentResult, PassResult, buckets
+from nodewright.engine.status.rollback import rollback_conditions
 from nodewright.engine.status.stalled import stalled_condition
 from nodewright.engine.status.uninstall_conditions import uninstall_conditions
 from nodewright.model.node_state import State
@@ -94,8 +95,9 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
         yield Wanted("RolloutStopped", "; ".join(_stopped(c, result) for c in stopped))
     elif result.policy_obstacle is not None and _stays_stopped(result):
         yield Wanted("RolloutStopped", str(condition_of(result.cr.published, "RolloutStopped").get("message", "")))
-    yield from result.deletion
-    if any(each.type == "Stalled" for each in result.deletion):
+    overriding = (*result.deletion, *rollback_conditions(result))
+    yield from overriding
+    if any(each.type == "Stalled" for each in overriding):
         return
     # A stopped compartment whose nodes have all completed blocks nothing.
     holding = [c for c in stopped if any(node.outcome is not Outcome.COMPLETE for node in c.facts)]
@@ -115,6 +117,7 @@ def _skipped(result: PassResult) -> list[str]:
     absent = [
         name
         for name in sorted(result.scope.uninstalls)
+        if result.scope.rollback is None or name not in result.scope.rollback.request.packages
         if not any(entry.name == name for outcome in result.outcomes.values() for entry in outcome.entries.values())
     ]
     if not absent:

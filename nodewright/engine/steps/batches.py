@@ -107,14 +107,16 @@ def read_batches(
     snapshot, spec = context.snapshot, context.scope.spec
     policy, obstacle = policy_of(spec, snapshot.policies)
     cohorts = cache.cohorts.of(nodes.facts, policy if obstacle is None else None, snapshot.busy)
+    superseded = _is_superseded(context)
     before = read_rollout(
         snapshot.cr.published,
         spec.package_list,
         cohorts,
-        resets=not context.scope.deleting and _resets_batches(spec, policy),
+        resets=not context.scope.deleting
+        and (_resets_batches(spec, policy) or (superseded and context.scope.rolls_back)),
         given=snapshot.given,
         leaving=leaving,
-        superseded=_is_superseded(context),
+        superseded=superseded,
     )
     layout = obstacle or (without_policy(spec, len(nodes.facts)) if policy is None else by_policy(policy, cohorts))
     new = NewNodes() if obstacle or context.scope.deleting else find_new_nodes(context.scope, cohorts, snapshot)
@@ -144,7 +146,7 @@ def is_picked(decision: Decision) -> bool:
 
 def _is_superseded(context: Context) -> bool:
     """Whether the batches were counted for another revision, or for other images or environments (GUA-5)."""
-    if context.scope.spec.health is None:
+    if context.scope.spec.health is None and not context.scope.rolls_back:
         return False
     published, record = context.cr.published, stored_record(context.cr, context.snapshot.objects)
     is_edited = record is not None and record.superseded == published.get("rollout")

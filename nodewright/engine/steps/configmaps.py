@@ -38,7 +38,8 @@ def plan_configmaps(cache: NodeCache, snapshot: Snapshot, turn: Turn, now: float
             package_label(entry.name, entry.version)
             for node in facts.values()
             for entry in node.entries.values()
-            if entry.name in scope.spec.packages and (entry.stage.is_uninstall or entry.name in scope.uninstalls)
+            if entry.name in scope.spec.packages
+            if entry.stage.is_uninstall or entry.name in scope.with_downgrades(node.entries).uninstalls
         }
 
     configmaps = package_configmaps(

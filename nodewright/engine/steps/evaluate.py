@@ -71,7 +71,7 @@ def use_configs(cache: NodeCache, configs: Mapping[str, ConfigTarget]) -> bool:
             for name, facts in cache.selected.items()
             if changes
             or cache.scope.inspects
-            or (facts.health is not None and facts.unproven)
+            or (cache.scope.withdraws_config and facts.unproven)
             or follow_config(cache.scope, facts.unsent, configs, ignored=facts.ignored) is not facts.entries
         )
     return _evaluate_stale(cache)

@@ -64,6 +64,8 @@ def pass_result(
         overall = Status.ERRORING  # the nodes that halted the rollout are gone (GUA-1)
     # A complete node that still has its cordon is in progress (ROL-10), so the rollout is not over.
     is_over = overall is Status.COMPLETE and _all_complete(facts)
+    if overall is Status.COMPLETE and scope.rollback is not None:
+        overall = Status.BLOCKED  # the nodes do not have what the spec asks for (RBK-6)
     # Only picks that are stored or in flight use an order number (ROL-14).
     states = {name: result.state for name, result in decided.results.items()}
     number, next_order, package_list = before.number, before.next_order, scope.spec.package_list

@@ -258,7 +258,7 @@ def _waits_for(
                 continue
             if entry.state is State.ERRORING or (not value.ignored and _is_half_way(entry, changed, mounted)):
                 return ""
-    if scope.spec.health is not None and name not in scope.uninstalls:
+    if scope.withdraws_config and name not in scope.uninstalls:
         running = sorted(node for node, value in facts.items() if _is_running(value, name))
         return f"a stage of the package is running on {_named(running)}" if running else ""
     unfinished = sorted(node for node, value in facts.items() if not _is_done(scope, value, name, key))

@@ -27,6 +27,7 @@ def carries(own: NodeKeys, node: Node) -> bool:
         or own.inspect in annotations
         or own.wait in annotations
         or own.health in annotations
+        or own.history in annotations
         or own.cordon in annotations
         or own.drain_start in annotations
         or own.drain_blocked in annotations
@@ -57,6 +58,7 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
             own.wait,
             own.pick,
             own.health,
+            own.history,
             own.drain_start,
             own.drain_blocked,
             own.drain_evicted,

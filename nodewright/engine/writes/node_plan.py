@@ -24,6 +24,7 @@ from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.drain_keys import drain_annotations
 from nodewright.engine.writes.findings import findings_annotation
 from nodewright.engine.writes.health_patch import health_annotation, health_events, health_reason, without_claim
+from nodewright.engine.writes.history_patch import history_annotation
 from nodewright.engine.writes.job_cleanup import job_deletes, marks, nudges, suspends, verdicts
 from nodewright.engine.writes.node_status import (
     landed,
@@ -227,6 +228,7 @@ def _patch(
     annotations |= workload_annotations(context, facts, decision, annotations)
     if not annotations and not labels:
         return None
+    annotations |= history_annotation(context, facts, starts, status, annotations)
     if node.annotations.get(own.version) != scope.settings.version:
         annotations[own.version] = scope.settings.version
     return NodePatch(annotations, labels, unschedulable)

@@ -89,7 +89,7 @@ def package_configmaps(
         )
         if change is not None and lands:
             landed.append(change)
-        if change is not None and scope.spec.health is not None:  # no stage starts with withdrawn data (GUA-3)
+        if change is not None and scope.withdraws_config:  # no stage starts with withdrawn data (GUA-3)
             text = f"the configuration of package {name} is being updated ({change.named})"
             held[name] = Reason(Code.CONFIG_HELD, text, "the package's running stages have ended")
         elif change is not None and change.open:

@@ -189,7 +189,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
     body = stage_job(
         cr=context.cr,
         package_name=package_facts.name,
-        package=package,
+        package=(scope.rollback and scope.rollback.package_for(entry)) or package,
         entry=entry,
         node=node,
         order=order,

@@ -10,7 +10,9 @@ from controller_runtime.clock import Clock
 from controller_runtime.transport import NotFound, Resource
 from nodewright.api.keys import is_dns_subdomain
 from nodewright.api.nodewright import NodeWrightSpec
-from nodewright.model.objects import Node
+from nodewright.model.effective_spec import with_rollback
+from nodewright.model.objects import Node, ObjectMeta
+from nodewright.model.snapshot import CR
 from nodewright.operator.admission.fleet import Fleet
 from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.informers import Stores
@@ -79,6 +81,10 @@ class ClusterReader:
         except NotFound:
             return False
         return True
+
+    def effective(self, name: str, spec: NodeWrightSpec, annotations: Mapping[str, str]) -> CR:
+        """Return a NodeWright with the packages that it would roll out (RBK-3)."""
+        return with_rollback(CR(ObjectMeta(name, annotations=dict(annotations)), spec), self._catalog.revisions(name))
 
     def other_specs(self, name: str) -> dict[str, NodeWrightSpec]:
         """Return the readable specs of all NodeWrights except `name`."""

@@ -8,15 +8,17 @@ from typing import Final
 
 from controller_runtime.transport import ApiError, TransportError
 from controller_runtime.webhook import AdmissionRequest, Admitted, Operation, allow, decode_field, decode_fields, deny
-from nodewright.api.nodewright import NodeWright, NodeWrightSpec
+from nodewright.api import keys
+from nodewright.api.nodewright import Metadata, NodeWright, NodeWrightSpec
 from nodewright.api.shape import Fault, parse_leniently
 from nodewright.api.validation import name_faults
 from nodewright.api.warnings import WarningSettings, warn_nodewright
 from nodewright.operator.admission.answers import answer
 from nodewright.operator.admission.cluster_reader import ClusterReader
 from nodewright.operator.admission.fleet_warnings import fleet_warnings
+from nodewright.operator.admission.rollback_rules import edit_faults, rollback_warnings
 from nodewright.operator.admission.spec_verdicts import Verdict
-from nodewright.operator.admission.uninstall_rules import holders, uninstall_warnings, update_faults
+from nodewright.operator.admission.uninstall_rules import holders, uninstall_warnings
 
 _MANY: Final = 200
 """An object with more packages than this is validated in a thread."""
@@ -59,12 +61,16 @@ class NodeWrightValidator:
             from nodewright.api.host_conflicts import conflict_warnings
 
             warnings += conflict_warnings(verdict.spec, self._cluster.other_specs(request.name or metadata.name))
-        if _concerns_nodes(verdict.spec, before):
+        if _concerns_nodes(verdict.spec, before) or keys.ROLLBACK in metadata.annotations:
             await self._cluster.wait_synced()
             nodes = self._cluster.nodes
             held = holders(request.name or metadata.name, list(nodes.values()))
-            if before is not None:
-                faults += update_faults(before, verdict.spec, held, nodes)
+            if old is not None and before is not None:
+                stored, _ = parse_leniently(Metadata, decode_field(old, "metadata") or {}, path="metadata")
+                was = self._cluster.effective(metadata.name, before, stored.annotations)
+                edited = self._cluster.effective(metadata.name, verdict.spec, metadata.annotations)
+                faults += edit_faults(was, edited, held, nodes)
+                warnings += rollback_warnings(was, edited)
             warnings += uninstall_warnings(before, verdict.spec, held)
         if not verdict.faults:
             name = request.name or metadata.name

@@ -109,8 +109,8 @@ def _version_faults(
         why = f"the package is still installed on {_named(having)}" if having else "the package was never uninstalled"
         message = (
             f"is lower than {before.version}, and {why}; set uninstall.apply: true, and lower the version when the "
-            "uninstall is complete. To go back without uninstalling on every node, first set only "
-            "uninstall.enabled: false, and then lower the version"
+            "uninstall is complete. To go back on the changed nodes only, use kubectl nodewright rollback, "
+            "or first set only uninstall.enabled: false"
         )
         yield Fault(path, after.version, message)
 

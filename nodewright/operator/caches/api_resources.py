@@ -15,6 +15,7 @@ MAINTENANCE_POLICY: Final = Resource(
 NODE: Final = Resource("", "v1", "nodes", "Node", namespaced=False)
 POD: Final = Resource("", "v1", "pods", "Pod", namespaced=True)
 CONFIG_MAP: Final = Resource("", "v1", "configmaps", "ConfigMap", namespaced=True)
+CONTROLLER_REVISION: Final = Resource("apps", "v1", "controllerrevisions", "ControllerRevision", namespaced=True)
 JOB: Final = Resource("batch", "v1", "jobs", "Job", namespaced=True)
 DISRUPTION_BUDGET: Final = Resource("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget", namespaced=True)
 VOLUME_CLAIM: Final = Resource("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim", namespaced=True)

@@ -22,8 +22,10 @@ from nodewright.model.objects import (
     NodeWrightObject,
     Pod,
 )
+from nodewright.model.revisions import Revision
 from nodewright.operator.caches import api_resources
 from nodewright.operator.caches.digests import DigestedConfigMap
+from nodewright.operator.caches.revisions import RevisionInformer
 
 BY_CR: Final = "cr"
 BY_CR_AND_NODE: Final = "cr/node"
@@ -46,6 +48,7 @@ class Stores:
     configmaps: Store[ConfigMap]
     metadata: Store[ConfigMap]
     maintenance: Store[MaintenancePolicyObject] = field(default_factory=lambda: Store(MaintenancePolicyObject))
+    revisions: Store[Revision] = field(default_factory=lambda: Store(Revision))
 
     def key(self, name: str) -> str:
         """Return the cache key of the object called `name` in the operator's namespace."""
@@ -73,6 +76,14 @@ class Informers:
         self.maintenance = OptionalInformer(
             client, api_resources.MAINTENANCE_POLICY, MaintenancePolicyObject, clock=clock, gather=False
         )
+        self.revisions = RevisionInformer(
+            client,
+            api_resources.CONTROLLER_REVISION,
+            Revision,
+            namespace=namespace,
+            label_selector=keys.LABEL_NAME,
+            clock=clock,
+        )
         self.by_name: dict[str, Informer[Any]] = {
             "nodewrights": nodewrights,
             "deploymentpolicies": policies,
@@ -92,6 +103,7 @@ class Informers:
             configmaps=configmaps.store,
             metadata=metadata.store,
             maintenance=self.maintenance.informer.store,
+            revisions=self.revisions.store,
         )
         add_indexes(self.stores)
 
@@ -120,10 +132,11 @@ def add_indexes(stores: Stores) -> None:
     stores.jobs.add_index(BY_REBOOT, by_reboot)
     stores.pods.add_index(BY_CR_AND_NODE, by_cr_and_node)
     stores.configmaps.add_index(BY_CR, by_cr)
+    stores.revisions.add_index(BY_CR, by_cr)
     stores.metadata.add_index(BY_CR, by_meta_label)
 
 
-def by_cr(item: Job | Pod | ConfigMap) -> Iterable[str]:
+def by_cr(item: Job | Pod | ConfigMap | Revision) -> Iterable[str]:
     """Return the index key of an object: the name of the NodeWright in the object's label."""
     cr = item.metadata.labels.get(keys.LABEL_NAME)
     return (cr,) if cr else ()

@@ -17,22 +17,28 @@ from nodewright.model.checked_pods import CheckedPods, no_checked_pods
 from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.demand import Rivals
 from nodewright.model.devices import DeviceCounts
+from nodewright.model.effective_spec import with_rollback
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance, read_maintenance
 from nodewright.model.migration_hold import NO_MIGRATION_HOLD, MigrationHold
 from nodewright.model.objects import ConfigMap, DeploymentPolicyObject, Job, NodeWrightObject, Pod, WorkloadPod
 from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
+from nodewright.model.revisions import Revision
 from nodewright.model.snapshot import CR, Answer, Policy, Snapshot
 from nodewright.model.write_key import WriteKey
 from nodewright.operator.caches.informers import AUXILIARY, BY_CR, BY_CR_AND_NODE, BY_NODE, Stores
 from nodewright.operator.caches.stored_status import PublishedStatus
+from nodewright.workloads.identity import Same
 
 
 @dataclass(slots=True)
 class _ParsedCR:
     source: NodeWrightObject
     cr: CR
+    effective: CR | None = None
+    """`cr` with its rollback, which was made from `inputs`."""
+    inputs: tuple[object, ...] = ()
 
 
 @dataclass(slots=True)
@@ -62,7 +68,21 @@ class Catalog:
         elif held.source is not source:
             held.cr = _parse_cr(source, held)
             held.source = source
-        return held.cr
+        return self._effective(held) if keys.ROLLBACK in source.metadata.annotations else held.cr
+
+    def revisions(self, name: str) -> tuple[Revision, ...]:
+        """Return the stored revisions that have the NodeWright's label."""
+        return self._stores.revisions.by_index(BY_CR, name)
+
+    def _effective(self, held: _ParsedCR) -> CR:
+        cr, revisions = held.cr, self.revisions(held.cr.name)
+        stored = {each.metadata.uid for each in revisions}  # their packages are immutable
+        inputs = (Same(cr.spec or cr.legible), cr.meta.annotations[keys.ROLLBACK], cr.meta.deletion_timestamp, stored)
+        if held.effective is None or held.inputs != inputs:
+            held.effective, held.inputs = with_rollback(cr, revisions), inputs
+        elif held.effective.meta is not cr.meta:
+            held.effective = replace(held.effective, meta=cr.meta, published=cr.published)
+        return held.effective
 
     def crs(self) -> list[CR]:
         """Return all NodeWrights, sorted by name."""
@@ -261,4 +281,5 @@ class Snapshots:
             rivals=rivals or Rivals(),
             deleted_nodes=self._deleted,
             devices=self._devices,
+            revisions=self._catalog.revisions(cr.name) if self._stores.revisions.synced else None,
         )

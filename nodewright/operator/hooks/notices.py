@@ -19,6 +19,7 @@ class Kind(StrEnum):
     HALTED = "rollout.halted"
     STALLED = "rollout.stalled"
     APPROVAL_REQUIRED = "rollout.approval-required"
+    ROLLED_BACK = "rollout.rolled-back"
     COMPLETED = "rollout.completed"
     DRIFTED = "rollout.drifted"
 
@@ -56,10 +57,7 @@ class Progress:
         notices += self._started_batches(status)
         batch = max((number for _, number in self._batches.values()), default=0)
         revision = str(status.get("revision", ""))
-        states: dict[tuple[object, ...], Notice] = {
-            (each.kind, each.reason, revision, batch if each.kind is Kind.APPROVAL_REQUIRED else 0): each
-            for each in _states(status)
-        }
+        states: dict[tuple[object, ...], Notice] = {_identity(each, revision, batch): each for each in _states(status)}
         notices += (replace(notice, batch=batch) for key, notice in states.items() if key not in self._states)
         self._states = set(states)
         return [replace(notice, revision=revision) for notice in notices]
@@ -86,6 +84,13 @@ class Progress:
                 yield Notice(Kind.BATCH_STARTED, f"batch {number}{where} started", compartment=name, batch=number)
 
 
+def _identity(notice: Notice, revision: str, batch: int) -> tuple[object, ...]:
+    """Return what must change before a lasting state is announced again."""
+    if notice.kind is Kind.ROLLED_BACK:
+        return (notice.kind, notice.message)  # the revision changes only when the earlier configuration is mounted
+    return (notice.kind, notice.reason, revision, batch if notice.kind is Kind.APPROVAL_REQUIRED else 0)
+
+
 def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
     """Yield a notice if the rollout is complete, halted, stalled or waiting for approval, and one for drift.
 
@@ -96,6 +101,8 @@ def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
     true = {str(each.get("type")): each for each in conditions if each.get("status") == "True"}
     if "Drifted" in true:
         yield _of_condition(Kind.DRIFTED, "hosts differ from their packages", true["Drifted"])
+    if "RolledBack" in true:
+        yield _of_condition(Kind.ROLLED_BACK, "a rollback has started", true["RolledBack"])
     if status.get("status") == Status.COMPLETE:
         if status.get("completeNodes") != "0/0":
             yield Notice(Kind.COMPLETED, f"the rollout is complete ({status.get('completeNodes')} nodes)")

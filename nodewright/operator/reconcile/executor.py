@@ -19,10 +19,12 @@ from controller_runtime.clock import Clock
 from controller_runtime.election import NotLeaderError
 from controller_runtime.transport import ApiError, Client, TransportError
 from nodewright.api import keys
+from nodewright.model.history_plan import REQUEST, REVISIONS, HistoryPlan
 from nodewright.model.node_plan import JobDelete, NodePlan, Urgency
 from nodewright.model.objects import NodeWrightObject
 from nodewright.model.pick import Pick
 from nodewright.model.plan import FinalizerChange, Plan
+from nodewright.model.rollback import generation_of
 from nodewright.model.snapshot import CR, Answer
 from nodewright.model.write_key import Verb, WriteKey, node_key
 from nodewright.operator.caches.informers import Stores
@@ -30,6 +32,7 @@ from nodewright.operator.reporting.events import EventSink
 from nodewright.operator.writes.configmap_writes import ConfigMapWrites, WriteRefused
 from nodewright.operator.writes.cr_writes import CRWrites
 from nodewright.operator.writes.eviction_writes import EvictionWrites
+from nodewright.operator.writes.history_writes import HistoryWrites
 from nodewright.operator.writes.job_writes import JobWrites
 from nodewright.operator.writes.node_sequence import Admit, NodeSequence, StageEnded, admit_all
 from nodewright.operator.writes.node_writes import NodeWrites
@@ -104,6 +107,7 @@ class Executor:
         self._configmaps = ConfigMapWrites(cluster, stores, clock)
         self._crs = CRWrites(cluster, stores)
         self._version = VersionAnnotation(cluster, stores, version) if version else None
+        self._history = HistoryWrites(cluster, stores)
         self._jobs = JobWrites(cluster, stores, clock)
         self._nodes = NodeWrites(cluster, stores, clock)
         self.evicted = Evicted()
@@ -199,6 +203,7 @@ class Executor:
             return this.applied
         if self._version is not None:
             await self._version.record(source)
+        await self._write_history(this, plan.history)
         missing, is_news = await self._write_configmaps(this, plan)
         if is_news:
             # The plan assumed a ConfigMap that was rejected. Leave cordons and status to the next plan.
@@ -229,6 +234,17 @@ class Executor:
                 del memory.in_doubt[name]
             elif node_key(name) not in memory.running:
                 self._sequence.tell_what_landed(this.cr, NodePlan(node=node), memory)
+
+    async def _write_history(self, this: _Pass, plan: HistoryPlan) -> None:
+        """Write the history before the status, so that a revision is good by the time that it is shown as complete."""
+        for key, is_due, step in (
+            (REVISIONS, plan.updates or plan.create or plan.deletes, partial(self._history.store, plan)),
+            (REQUEST, plan.annotations, partial(self._history.annotate, this.cr, plan)),
+        ):
+            if is_due and (wait := this.memory.answers.wait(key, anyio.current_time())) > 0:
+                this.applied.again_in(wait)
+            elif is_due:
+                await self._settled(this, key, step)
 
     async def _write_configmaps(self, this: _Pass, plan: Plan) -> tuple[frozenset[str], bool]:
         """Write the packages' ConfigMaps.
@@ -415,9 +431,9 @@ class Executor:
         """Return the NodeWright's `WriteMemory`. A recreated NodeWright starts with an empty one (CHG-13)."""
         found = self._memories.get(cr.name)
         if found is None or found.uid != cr.meta.uid:
-            found = self._memories[cr.name] = WriteMemory(cr.meta.uid, cr.meta.generation)
-        if found.generation != cr.meta.generation:
+            found = self._memories[cr.name] = WriteMemory(cr.meta.uid, generation_of(cr.meta))
+        if found.generation != generation_of(cr.meta):
             # A corrected spec does not wait for the back-off (CHG-5a, JOB-15a).
-            found.generation = cr.meta.generation
+            found.generation = generation_of(cr.meta)
             found.answers.drop("Job", "ConfigMap")
         return found

@@ -28,6 +28,7 @@ from nodewright.model.objects import (
     Pod,
     owner_uid,
 )
+from nodewright.model.revisions import Revision
 from nodewright.model.snapshot import CR
 from nodewright.model.wait import wait_of
 from nodewright.operator.caches.informers import BY_CR_AND_NODE, Stores, by_cr, by_cr_and_node, by_meta_label, by_node
@@ -50,6 +51,7 @@ def register(
     controller.watches(stores.nodewrights, _own, predicate=is_status_only, trigger="Status")
     controller.watches_changes(stores.nodewrights, _concerned_by_cr(stores, catalog), trigger="NodeWright")
     controller.watches(stores.policies, lambda policy: users_of(policy, catalog.crs()), trigger="DeploymentPolicy")
+    stores.revisions.subscribe(lambda change: _revision_changed(controller, stores, change))
     stores.maintenance.subscribe(lambda change: _maintenance_changed(controller, stores, change))
     controller.watches_changes(stores.nodes, lambda change: _now_or_soon(controller, change, catalog), trigger="Node")
     controller.watches_changes(stores.nodes, lambda change: checking(change, catalog.cr), trigger="Node")
@@ -136,6 +138,18 @@ def _maintenance_changed(controller: Controller, stores: Stores, change: Change[
             controller.queue.add(name, trigger="MaintenancePolicy")
 
 
+def _revision_changed(controller: Controller, stores: Stores, change: Change[Revision]) -> None:
+    """Enqueue a revision's owner. A rollback's target decides the effective spec, which all NodeWrights read."""
+    revision = change.new or change.old
+    for owner in by_cr(revision) if revision is not None else ():
+        source = stores.nodewrights.get(owner)
+        if source is not None and keys.ROLLBACK in source.metadata.annotations:
+            for name in sorted(stores.nodewrights.keys()):
+                controller.queue.add(name, trigger="ControllerRevision")
+        elif source is not None:
+            controller.queue.add(owner, after=UNHURRIED_SECONDS, trigger="ControllerRevision")
+
+
 def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
     """Return the names of the NodeWrights that use this DeploymentPolicy."""
     name = policy.metadata.name
@@ -214,7 +228,7 @@ def stage_began(change: Change[Node]) -> bool:
     if old.metadata.labels != new.metadata.labels or _own_conditions(old) != _own_conditions(new):
         return False
     before, after = keys.own(old.metadata.annotations), keys.own(new.metadata.annotations)
-    changed = {key for key, _ in before.items() ^ after.items()}
+    changed = {key for key, _ in before.items() ^ after.items() if not key.startswith(keys.HISTORY_PREFIX)}
     return bool(changed) and all(
         key.startswith(keys.NODE_STATE_PREFIX) and _only_begun(before.get(key), after.get(key)) for key in changed
     )

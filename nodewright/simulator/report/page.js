@@ -263,7 +263,7 @@
   function tiles() {
     const done = rows.filter((r) => r.status === "complete").length;
     const runs = rows.reduce((n, r) => n + r.spans.reduce((m, s) => m + 1 + s[SPAN.OMITTED], 0), 0),
-      failures = rows.reduce((n, r) => n + r.failures, 0);
+      failures = rows.reduce((n, r) => n + r.failures, cr.undrawnFailures ?? 0);
     const most = Math.max(0, ...load().busy);
     const entries = [
       [`${done}/${rows.length}`, "nodes complete", done === rows.length ? "good" : hasTrouble(cr) ? "bad" : ""],
@@ -1154,11 +1154,13 @@
         "b",
         R.succeeded
           ? "Every node is complete"
-          : R.began
-            ? "Not complete yet"
-            : R.ending === "time"
-              ? "Not complete at the time limit"
-              : "The rollout is stalled and needs your action",
+          : R.rolledBack
+            ? "The rollout was rolled back"
+            : R.began
+              ? "Not complete yet"
+              : R.ending === "time"
+                ? "Not complete at the time limit"
+                : "The rollout is stalled and needs your action",
         R.succeeded ? "good" : R.ending !== "time" || R.crs.some(hasTrouble) ? "bad" : "",
       ),
       R.began ? ` · as of ${R.seen}; ${times}` : ` · ${took(R.end)} simulated, seed ${R.seed}`,

@@ -95,6 +95,22 @@ CASES = {
         harm=_LOSES_GPUS,
         remedy="back",
     ),
+    "automatic-rollback-of-a-version": _case(
+        _gpu(1, health=health("gpus", onHalt="Rollback", soak="2m", approveAfter=[1])),
+        installed={"driver": driver("1.0.0")},
+        policies={"nights": {"windows": windows(5, 60)}},
+        harm=_LOSES_GPUS,
+        self_healing=True,
+    ),
+    "automatic-rollback-of-a-configuration": _case(
+        _gpu(2, driver("1.0.0", "b"), health=health("gpus", onHalt="Rollback")),
+        installed={"driver": driver("1.0.0")},
+        harm={"effect": "gpus", "config": "b"},
+        self_healing=True,
+    ),
+    "rollback-of-a-spreading-configuration": _case(
+        _gpu(1, driver("1.0.0", "b")), _at("complete", "rollback", 15), installed={"driver": driver("1.0.0")}
+    ),
     "package-replaced-during-a-shutdown": _case(
         _gpu(1), _at("interrupt", "edit-replace-package", 15), traits={"n0": ["delayed-shutdown"]}
     ),

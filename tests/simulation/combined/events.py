@@ -7,11 +7,13 @@ out of is never undone if it lasts `LONG`: the simulated user has to do that.
 import asyncio
 import contextlib
 import math
+import re
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
 from controller_runtime.testing.workload_pods import disruption_budget, owned_pods
+from nodewright.cli.failure import CommandFailed
 from tests.faults.reading import KEY
 from tests.simulation.combined.judge.record import Host
 from tests.simulation.combined.scenario import MAIN, Spec, freeze, health, kernel, package
@@ -56,6 +58,7 @@ EDITS: dict[str, Callable[[Spec, Host], Spec]] = {
     "selector": lambda _, host: {"nodeSelectors": _without(host)},
     "budget": lambda *_: {"interruptionBudget": {"count": 2, "percent": None}, "deploymentPolicy": None},
     "health": lambda spec, _: {"health": None if "health" in spec else health("gpus")},
+    "on-halt": lambda spec, _: {"health": spec.get("health", health("gpus")) | {"onHalt": "Rollback"}},
 }
 """Merge patches of the spec. Each is an event, and another one that is reverted."""
 
@@ -68,7 +71,7 @@ def merged(spec: Spec, patch: Spec) -> Spec:
 async def _edit(name: str, world: "World", host: Host, seconds: float, *, reverts: bool) -> None:
     if (rollout := world.record.rollouts.get(MAIN)) is None:
         return
-    before = rollout.spec
+    before = rollout.manifest
     if not await world.kubectl.apply(MAIN, merged(before, EDITS[name](before, host))) and reverts:
         await asyncio.sleep(min(seconds, 25.0))
         world.act("the edit is reverted")
@@ -82,7 +85,34 @@ EVENTS |= {f"revert-{name}": partial(_edit, name, reverts=True) for name in EDIT
 @event
 async def roll_back(world: "World", host: Host, seconds: float) -> None:
     if world.scenario.installed and MAIN in world.record.rollouts:
-        await world.kubectl.apply(MAIN, world.record.rollouts[MAIN].spec | {"packages": world.scenario.installed})
+        await world.kubectl.apply(MAIN, world.record.rollouts[MAIN].manifest | {"packages": world.scenario.installed})
+
+
+async def _rollback(world: "World", flags: str = "") -> None:
+    try:
+        await world.kubectl.run(f"kubectl nodewright rollback {MAIN} {flags}")
+    except CommandFailed as error:
+        if not re.search("no earlier good revision|no rollback to cancel|being deleted|not found", str(error)):
+            world.complain(f"RBK-3 command-fails: {error}")
+
+
+@event
+async def rollback(world: "World", host: Host, seconds: float) -> None:
+    await _rollback(world)
+
+
+@event
+async def rollback_cancelled(world: "World", host: Host, seconds: float) -> None:
+    await _rollback(world)
+    await _ends(world, min(seconds, 25.0), "the rollback is cancelled")
+    await _rollback(world, "--cancel")
+
+
+@event
+async def rollback_in_freeze(world: "World", host: Host, seconds: float) -> None:
+    await freeze_begins(world, host, seconds)
+    await _ends(world, 10, "a rollback is requested")
+    await _rollback(world)
 
 
 @event
@@ -93,7 +123,7 @@ async def delete(world: "World", host: Host, seconds: float) -> None:
 @event
 async def delete_and_uninstall(world: "World", host: Host, seconds: float) -> None:
     if (rollout := world.record.rollouts.get(MAIN)) is not None:
-        await world.kubectl.apply(MAIN, merged(rollout.spec, _driver(uninstall={"enabled": True})))
+        await world.kubectl.apply(MAIN, merged(rollout.manifest, _driver(uninstall={"enabled": True})))
         world.hand.delete_cr(MAIN)
 
 
@@ -228,7 +258,7 @@ async def scale_down(world: "World", host: Host, seconds: float) -> None:
 @event
 async def scale_up(world: "World", host: Host, seconds: float) -> None:
     name, rollout = f"n{next(world.node_numbers)}", world.record.rollouts.get(MAIN)
-    await world.machines.join(name, is_new=bool(rollout and rollout.spec.get("runtimeRequired")))
+    await world.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
     world.disturb(world.record.hosts[name])
     world.machines.furnish(world.record.hosts[name])
 

@@ -194,8 +194,16 @@ def _operator_faults(rnd: Random, scenario: Combined) -> Combined | None:
     return replace(scenario, operators=2, elect=True) if rnd.random() < 0.1 else None
 
 
+def _rollbacks(rnd: Random, scenario: Combined) -> None:
+    if "health" in scenario.crs[MAIN] and rnd.random() < 0.35:
+        scenario.crs[MAIN]["health"]["onHalt"] = "Rollback"
+    if scenario.installed and not scenario.unattended and rnd.random() < 0.25:
+        moment = "failed" if scenario.harm else rnd.choice(["config", "verifying", "complete"])
+        scenario.happenings.insert(0, {"moment": moment, "at": round(rnd.uniform(0.1, 40), 2), "do": "rollback"})
+
+
 FEATURES = (
     _packages, _other_nodewrights, _budgets, _maintenance, _windows, _pacing, _health, _hooks, _workloads, _fleet,
-    _harm, _events, _operator_faults,
+    _harm, _events, _operator_faults, _rollbacks,
 )  # fmt: skip
 """Each adds to the scenario, or returns a changed copy."""

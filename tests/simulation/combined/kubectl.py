@@ -57,6 +57,7 @@ class Kubectl:
         for store, path in (
             (stores.nodes, "/api/v1/nodes"),
             (stores.nodewrights, NODEWRIGHTS),
+            (stores.revisions, "/apis/apps/v1/controllerrevisions"),
             (stores.configmaps, f"/api/v1/namespaces/{NAMESPACE}/configmaps"),
         ):
             for item in self._world.hand.ask("GET", path)["items"]:
@@ -76,7 +77,7 @@ class Kubectl:
             case ["delete", "job", "--namespace" | "-n", namespace, job] if namespace == NAMESPACE:
                 self._world.hand.delete_job(job)
             case ["patch", "nodewright", name, "--type", "merge", "-p", patch]:
-                spec = merged(self._world.record.rollouts[name].spec, msgspec.json.decode(patch)["spec"])
+                spec = merged(self._world.record.rollouts[name].manifest, msgspec.json.decode(patch)["spec"])
                 if rejection := await self.apply(name, spec):
                     raise CommandFailed(rejection)
             case ["uncordon", node]:

@@ -19,6 +19,7 @@ from nodewright.engine.rollout import decisions
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.steps import batches
 from nodewright.engine.writes import config_updates, workload_keys
+from nodewright.model.rollback import Rollback
 
 Bug = Callable[[], AbstractContextManager[object]]
 
@@ -138,7 +139,12 @@ PLANTS = {
     "way-back-is-rejected": Plant(
         "case/way-back-of-an-uninstallable-package",
         "GUA-7 advice-rejected",
-        _returns(earlier_versions, "_way_back", "apply the earlier manifest"),
+        _returns(earlier_versions, "_rollback", "apply the earlier manifest"),
+    ),
+    "rollback-uninstalls-everywhere": Plant(
+        "case/way-back-of-an-uninstallable-package",
+        "RBK-4 needless-drain",
+        _wrapped(Rollback, "uninstalls", lambda _, self, entry: entry.version == "2.0.0" or entry.stage.is_uninstall),
     ),
     "stale-cache": Plant("plain/apply/predecessor", "cache ", _wrapped(Engine, "_turn", _keeps_the_first_predecessors)),
 }

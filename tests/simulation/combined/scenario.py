@@ -45,6 +45,8 @@ class Combined(Scenario):
     """Nothing is wrong, so the rollout must complete with no help but approvals."""
     self_healing: bool = False
     """The happenings contain the fix, so the user must not be needed."""
+    rolls_back: bool = False
+    """The user runs `rollback` when the first node fails."""
     needs_moments: bool = False
     """Whether it is an error if a happening's moment never comes."""
 

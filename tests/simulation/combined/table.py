@@ -2,6 +2,7 @@
 
 A cell is named `<manifest>/<moment>/<event>`. Two more rows have no event: in `<manifest>/harm/<effect>` the driver
 is bad, and in `<manifest>/fleet/<trait>` it is good and the first two nodes are unusual.
+In `rolling-back`, a bad driver is being uninstalled by a rollback: a manual one if plain, an automatic one if guarded.
 """
 
 from dataclasses import replace
@@ -12,7 +13,7 @@ from tests.simulation.combined.scenario import CHECKS, HOOKS, MAIN, Combined, dr
 
 MOMENTS = (
     "waiting", "pulling", "draining", "apply", "upgrade", "config", "interrupt", "rebooting", "post-interrupt",
-    "verifying", "soaking", "failed", "approval", "uninstall", "uninstall-interrupt",
+    "verifying", "soaking", "failed", "approval", "uninstall", "uninstall-interrupt", "rolling-back",
 )  # fmt: skip
 _NEED_GUARDS = {"pulling", "verifying", "soaking", "approval", "hook-denies", "partial-metrics", "regroup"}
 _GUARDS = {
@@ -61,6 +62,11 @@ def cell(name: str) -> Combined:
         happenings=[{"moment": moment, "at": 22.3 if moment == "failed" else 2.3, "do": event}],
         needs_moments=True,
     )
+    if moment == "rolling-back":
+        spec = scenario.crs[MAIN] | {"packages": {"driver": driver("2.0.0", uninstall=True)}}
+        spec |= {"health": _GUARDS["health"] | {"onHalt": "Rollback"}} if is_guarded else {}
+        happenings = [{"moment": "uninstall", "at": 2.3, "do": event}]
+        return replace(scenario, crs={MAIN: spec}, harm=harm, happenings=happenings, rolls_back=not is_guarded)
     if moment == "harm":
         deletion = [{"moment": "complete", "at": 400, "do": "delete-and-uninstall"}] * (event == "fails-uninstall")
         return replace(scenario, harm=harm | {"effect": event}, happenings=deletion)

@@ -54,7 +54,8 @@ class User:
             for row in explanation["nodes"]:
                 world.note("explain {} {node}: {reason}: {why} | {releasedBy} | {command}".format(rollout.name, **row))
             world.observer.call("explained", rollout, explanation)
-        if world.scenario.unattended or world.scenario.self_healing:
+        is_healed = world.scenario.self_healing and all(each.is_rolled_back for each in waiting)
+        if (world.scenario.unattended or world.scenario.self_healing) and not is_healed:
             world.complain(f"GUA-7 needs-a-person: nothing is wrong, and the rollout stands still with {reasons}")
         self._seen.append([(row["node"], row["reason"]) for each in explained.values() for row in each["nodes"]])
         if self._seen.count(self._seen[-1]) > 2:
@@ -72,12 +73,22 @@ class User:
     async def _edit(self, rollout: Rollout, explanation: Spec) -> bool:
         """Apply another manifest, if `explain` offers that and this user prefers it. The user tries it once."""
         world, text = self._world, json.dumps(explanation)
+        if rollout.is_rolled_back and not explanation["nodes"]:
+            world.act("the user reverts the manifest")
+            reverted = {name: each for name, each in rollout.spec["packages"].items() if name in rollout.target}
+            if rejection := await world.kubectl.apply(MAIN, rollout.manifest | {"packages": reverted}):
+                world.complain(f"GUA-7 advice-rejected: {rejection}")
+            return True
+        if self._remedy == "back" and (command := re.search(r"kubectl nodewright rollback \w+", text)):
+            self._remedy = "repair"
+            await self._paste(rollout, command[0])
+            return True
         if rollout.name != MAIN or rollout.deleting or not rollout.wanted.get("driver"):
             return False
         if self._remedy == "fix" and "fixed version" in text:
-            spec = events.merged(rollout.spec, events.next_version(rollout.spec))
+            spec = events.merged(rollout.manifest, events.next_version(rollout.manifest))
         elif self._remedy == "back" and "apply the earlier manifest" in text and world.scenario.installed:
-            spec = events.merged(rollout.spec, {"packages": world.scenario.installed})
+            spec = events.merged(rollout.manifest, {"packages": world.scenario.installed})
             for command in re.findall(r"kubectl patch .*'", explanation["conditions"].get("EarlierVersions", "")):
                 await self._paste(rollout, command)
         else:

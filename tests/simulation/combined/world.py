@@ -18,7 +18,7 @@ from controller_runtime.testing.kubelets import Kubelets, Timing
 from controller_runtime.testing.virtual_time import EPOCH
 from controller_runtime.testing.workload_pods import owned_pods
 from nodewright.api.crd import all_crds
-from nodewright.operator.caches.api_resources import CONFIG_MAP, NODEWRIGHT
+from nodewright.operator.caches.api_resources import CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT
 from nodewright.operator.hooks import client as hook_client
 from nodewright.operator.hooks.replies import Response
 from nodewright.simulator.embedded_cluster import PATIENT
@@ -69,7 +69,7 @@ class CombinedWorld(World):
 
     def __init__(self, scenario: Combined, report: Report, *, stop_early: bool) -> None:
         super().__init__(replace(scenario, settings=SETTINGS | scenario.settings), report, stop_early=stop_early)
-        self.record = Record(self.loop.time, self._config_of, deployment_policy={})
+        self.record = Record(self.loop.time, self._config_of, self._stored_packages, deployment_policy={})
         self.observer = Observer(self.record, self.note, self.complain)
         self.machines, self.kubectl, self.user = Machines(self), Kubectl(self), User(self)
         self.rules = Rules(self.record, self.claims)
@@ -192,6 +192,8 @@ class CombinedWorld(World):
             self.complain(f"silence: {self.storm.writes - before} writes with nothing to do")
 
     async def _happen(self) -> None:
+        if self.scenario.rolls_back:
+            await EVENTS["rollback"](self, await self._moment("failed"), LONG)
         for planned in self.scenario.happenings:
             host = await self._moment(planned["moment"]) if "moment" in planned else None
             await asyncio.sleep(planned["at"])
@@ -308,6 +310,11 @@ class CombinedWorld(World):
 
     def _config_of(self, cr: str, package: str, version: str) -> dict[str, str]:
         return self.hand.ask("GET", f"{CONFIGMAPS}/{cr}-{package}-{version}").get("data") or {}
+
+    def _stored_packages(self, cr: str, number: int) -> Spec:
+        stored = self.hand.ask("GET", CONTROLLER_REVISION.path())["items"]
+        own = (each for each in stored if each["metadata"]["ownerReferences"][0]["name"] == cr)
+        return next(each["data"]["packages"] for each in own if each["revision"] == number)
 
     async def _hook_response(self, endpoint: object, message: Any) -> Response:
         await asyncio.sleep(0.1)

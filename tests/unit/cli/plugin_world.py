@@ -197,8 +197,10 @@ class World:
 
     @property
     def writes(self) -> list[str]:
-        """What the plugin's requests changed, or tried to."""
-        return [each for each in self.requests if not each.startswith("GET")]
+        """What the plugin's requests changed, or tried to. Asking for the user's name stores nothing."""
+        return [
+            each for each in self.requests if not each.startswith("GET") and not each.endswith("/selfsubjectreviews")
+        ]
 
 
 def entry(

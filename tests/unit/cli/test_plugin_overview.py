@@ -34,7 +34,8 @@ def fleet(world):
 def test_status_lists_rollouts_in_priority_order_with_budgets_and_reasons(fleet):
     lease(fleet)
     done = fleet.run("status")
-    rollouts, budgets, reasons = done.out.split("\n\n")
+    rollouts, budgets, versions, reasons = done.out.split("\n\n")
+    assert versions.splitlines()[-1].split() == ["tuning", "1.0.0", "1", "first"]
     assert [line.split()[:3] for line in rollouts.splitlines()[1:]] == [
         ["first", "complete", "1/1"],
         ["demo", "paused", "0/1"],

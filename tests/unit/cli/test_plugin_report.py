@@ -114,6 +114,8 @@ def test_what_is_not_kept_any_more_is_said(rollout: World) -> None:
     job(rollout, "gpu-1", "apply", pods=2, failed=4, active=1)
     assert drawn(rollout.run(f"report {CR} --to -"))["notes"] == [
         "3 failed attempts counted but not drawn: only a stage's first and latest pods are kept",
+        "no history is recorded for 2 nodes: cordon times are estimates, and failed attempts are unknown once their "
+        "Jobs are deleted",
         "the stages of 1 complete node are not drawn: their Jobs were deleted",
     ]
 

@@ -26,8 +26,10 @@ from nodewright.api.shape import Fault
 from nodewright.api.warnings import WarningSettings, warn_nodewright
 from nodewright.cli import lint
 from nodewright.manifests.reader import ManifestError, documents_in, faults_of, read_manifests
+from tests.unit.engine import cluster as engine_cluster
 from tests.unit.operator import test_fleet_warnings as fleet
 from tests.unit.operator.reviewing import UNREACHABLE, Cluster, cr, policy
+from tests.unit.rollback import fleets
 
 _ROOT: Final = Path(nodewright.__file__).parent
 _MADE_IN: Final = ("api", "operator/admission", "cli")
@@ -423,6 +425,17 @@ def _lint_findings() -> list[str]:
     return [*found, str(twice.value).replace(f"{folder}/", "")]
 
 
+def rollbacks() -> Iterator[Case]:
+    """What admission says about an edit during a rollback."""
+    world = fleets.failed(fleets.REMOVABLE)
+    world.hang("b", "uninstall", "2.0.0").rollback()
+    for edited in (
+        engine_cluster.package(**fleets.REMOVABLE),
+        engine_cluster.package("2.0.0", stageTimeout="5m", **fleets.REMOVABLE),
+    ):
+        yield Case("RBK-6", lambda edited=edited: [fleets.admission(world, driver=edited)])
+
+
 GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
     "Errors from the webhooks and `lint`": refusals,
     "Errors that depend on the cluster": only_the_cluster,
@@ -433,6 +446,7 @@ GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
     "Hook errors and warnings": hooks,
     "Host package errors and warnings": host_packages,
     "Inspection errors and warnings": inspections,
+    "Errors and warnings during a rollback": rollbacks,
     "Messages from `lint` only": only_lint,
 }
 

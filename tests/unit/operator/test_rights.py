@@ -62,6 +62,7 @@ def test_the_operator_may_do_in_its_namespace_what_it_does_and_nothing_else() ->
         "pods": READ | {"delete"},
         "pods/log": {"get"},  # the last words of an interrupt
         "configmaps": READ | {"create", "patch", "delete"},
+        "controllerrevisions": READ | {"create", "patch", "delete"},
         "leases": READ | {"create", "update"},  # all but the first by name only
         "secrets": {"create", "list", "watch", "patch"},  # certificates; all but the first by name only
     }

@@ -22,6 +22,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch, create, patch, delete]
+  # The history. Without it, rollouts continue but cannot be rolled back.
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
+    verbs: [get, list, watch, create, patch, delete]
   # A create cannot be limited to a name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]

@@ -25,9 +25,9 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [get, list, watch]
-  # To find the operator and its version.
+  # To find the operator and its version, and to read the history.
   - apiGroups: [apps]
-    resources: [deployments]
+    resources: [deployments, controllerrevisions]
     verbs: [get, list]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -71,7 +71,7 @@ rules:
     resources: [events]
     verbs: [get, list, watch]
   - apiGroups: [apps]
-    resources: [deployments]
+    resources: [deployments, controllerrevisions]
     verbs: [get, list]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]

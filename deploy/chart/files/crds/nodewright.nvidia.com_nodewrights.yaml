@@ -336,6 +336,12 @@ spec:
                     items:
                       type: integer
                     x-kubernetes-list-type: atomic
+                  onHalt:
+                    description: Defaults to Stop. With Rollback, a halt returns the nodes to the last good revision.
+                    type: string
+                    enum:
+                    - Stop
+                    - Rollback
               hooks:
                 description: External endpoints that can block the rollout or receive notifications.
                 type: array

@@ -30,7 +30,7 @@ class BadChanges(Check):
 
     def _is_spreading(self, rollout: Rollout) -> bool:
         """CHG-1: without `health`, an earlier configuration reaches every node before the next one starts."""
-        return not rollout.health and any(
+        return not (rollout.health or rollout.withdrawn) and any(
             each and self.record.config_of(rollout.name, name, each.version) != each.config
             for name, each in rollout.wanted.items()
         )
@@ -43,7 +43,7 @@ class BadChanges(Check):
             yield f"GUA-3 halt-stage: the first stage runs on {host.name} after {failed} failed"
         wanted = rollout.wanted.get(run.package)
         if wanted and record.known(rollout.edited_at, at=run.ordered_at) and not run.stage.startswith("uninstall"):
-            has_old_config = rollout.health and run.stage == "config" and run.content != wanted
+            has_old_config = (rollout.health or rollout.withdrawn) and run.stage == "config" and run.content != wanted
             if has_old_config or run.content.version != wanted.version:
                 yield f"GUA-3 withdrawn: {host.name} starts {run.content}, and the manifest has {wanted}"
 

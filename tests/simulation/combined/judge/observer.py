@@ -1,5 +1,6 @@
 """Keeps the record up to date, and calls the checks on each occasion."""
 
+import json
 from collections.abc import Callable
 from typing import Any
 
@@ -13,10 +14,11 @@ from tests.simulation.combined.judge.evidence import Evidence
 from tests.simulation.combined.judge.failures import Failures
 from tests.simulation.combined.judge.reasons import Reasons
 from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.rollbacks import Rollbacks, in_effect
 from tests.simulation.combined.judge.stranding import Stranding
 
-CHECKS = (Budget, Admission, BadChanges, Evidence, Approvals, Stranding, Reasons, Failures)
-_SHOWN = ("Ready", "Stalled", "Waiting", "DeletionBlocked")
+CHECKS = (Budget, Admission, BadChanges, Evidence, Approvals, Stranding, Reasons, Rollbacks, Failures)
+_SHOWN = ("Ready", "Stalled", "Waiting", "DeletionBlocked", "RolledBack")
 
 
 class Observer:
@@ -49,9 +51,11 @@ class Observer:
             return
         rollout = record.rollouts.setdefault(name, Rollout(name, {"packages": {}}))
         paused = any(stored.metadata.annotations.get(f"{KEY}/{key}") == "true" for key in ("pause", "disable"))
-        manifest = (spec(stored), paused, stored.metadata.deletion_timestamp is not None)
+        rollout.manifest = spec(stored)
+        self._follow_rollback(rollout, stored.metadata.annotations)
+        manifest = (in_effect(rollout), paused, stored.metadata.deletion_timestamp is not None)
         if manifest != (rollout.spec, rollout.paused, rollout.deleting):
-            if rollout.spec.get("health") != spec(stored).get("health"):
+            if rollout.spec.get("health") != manifest[0].get("health"):
                 rollout.health_edited_at = record.now
             wanted, images = rollout.wanted, _images(rollout)
             rollout.spec, rollout.paused, rollout.deleting = manifest
@@ -67,6 +71,16 @@ class Observer:
         if _summary(rollout) not in (before, ""):
             self._note(f"{name} reports {_summary(rollout)}")
         self.call("published", rollout)
+
+    def _follow_rollback(self, rollout: Rollout, annotations: dict[str, str]) -> None:
+        request, requests = annotations.get(f"{KEY}/rollback"), annotations.get(f"{KEY}/rollback-count", "")
+        if request and requests != rollout.requests:
+            self._note(f"{rollout.name} is rolled back: {request}")
+            rollout.target = self.record.stored_packages(rollout.name, json.loads(request)["to"])
+            rollout.requests, rollout.withdrawn = requests, rollout.differences
+            self.record.acted_at = self.record.now
+        written = rollout.manifest["packages"]
+        rollout.withdrawn = {name: it for name, it in rollout.withdrawn.items() if request and written.get(name) == it}
 
     def node_written(self, name: str, node: Any, *, by_operator: bool) -> None:
         record = self.record

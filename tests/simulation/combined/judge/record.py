@@ -32,6 +32,10 @@ def ceiling(budget: Spec, nodes: int) -> int:
     return budget["count"] if "count" in budget else max(1, nodes * budget["percent"] // 100)
 
 
+def _bare(value: Any) -> Any:
+    return {key: kept for key, each in value.items() if (kept := _bare(each))} if isinstance(value, dict) else value
+
+
 class Content(NamedTuple):
     """What a package puts on a host."""
 
@@ -165,6 +169,27 @@ class Rollout:
     approved_at: float = NEVER
     failed: dict[Host, float] = field(default_factory=dict)
     """The hosts that count against `maxFailed`, and since when the operator must know."""
+    manifest: Spec = field(default_factory=dict)
+    """The spec as it was applied. During a rollback, `spec` has the packages of `target` instead."""
+    target: Spec = field(default_factory=dict)
+    withdrawn: Spec = field(default_factory=dict)
+    """The packages that are rolled back, as the manifest has them."""
+    requests: str = ""
+
+    @property
+    def differences(self) -> Spec:
+        """The manifest's packages that differ from the target's. Stored revisions leave defaults out."""
+        written = self.manifest["packages"]
+        names = written.keys() | self.target.keys()
+        return {name: written.get(name) for name in names if _bare(written.get(name)) != _bare(self.target.get(name))}
+
+    @property
+    def rolls_back(self) -> bool:
+        return bool(self.withdrawn) and not self.deleting and self.withdrawn.keys() == self.differences.keys()
+
+    @property
+    def is_rolled_back(self) -> bool:
+        return self.conditions.get("Stalled", {}).get("reason") == "RolledBack"
 
     @property
     def health(self) -> Spec | None:
@@ -209,6 +234,8 @@ class Record:
     clock: Callable[[], float]
     config_of: Callable[[str, str, str], dict[str, str]]
     """The files that a pod would mount now, by NodeWright, package and version."""
+    stored_packages: Callable[[str, int], Spec]
+    """The packages of a stored revision, by NodeWright and number."""
     hosts: dict[str, Host] = field(default_factory=dict)
     rollouts: dict[str, Rollout] = field(default_factory=dict)
     policies: dict[str, Spec] = field(default_factory=dict)

@@ -1,0 +1,138 @@
+"""`history NAME`: a NodeWright's revisions and what happened to them, or one node's last changes (RBK-2)."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from nodewright.cli.cluster.found import chosen, known
+from nodewright.cli.cluster.revisions import revisions_of
+from nodewright.cli.cluster.session import Session
+from nodewright.cli.flags import Output
+from nodewright.cli.output.printer import Column, Printer, Table
+from nodewright.model.node_history import NodeChange, changes_of
+from nodewright.model.objects import Node
+from nodewright.model.revisions import Outcome, Packages, Revision, owned_by
+from nodewright.words import shortened
+from nodewright.workloads.revisions import packages_digest
+
+_REVISIONS: Final = tuple(map(Column, ("REVISION", "STARTED", "ENDED", "OUTCOME", "GOOD", "MANAGER", "CHANGES")))
+_EVENTS: Final = tuple(map(Column, ("TIME", "REVISION", "EVENT", "USER", "DETAILS")))
+_CHANGES: Final = tuple(
+    map(Column, ("NODE", "REVISION", "STARTED", "CORDONED", "REBOOTED", "BACK", "OUTCOME", "FAILURES"))
+)
+
+
+async def show(session: Session, name: str, node: str | None) -> int:
+    """Print the history."""
+    cr = known(await session.nodewright(name))
+    revisions = owned_by(cr.object.metadata, await revisions_of(session, cr.object.metadata))
+    if node is None:
+        _show_revisions(session.printer, name, revisions, packages_digest(cr.spec))
+    else:
+        _show_nodes(session.printer, name, revisions, chosen(await session.nodes(), [node]))
+    return 0
+
+
+def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], current: str) -> None:
+    table, before = Table(_REVISIONS), None
+    for each in revisions:
+        record, packages = each.record, None if each.problem else each.packages()
+        changes = [] if packages is None else list(_differences(before, packages))
+        item = {
+            "revision": each.revision,
+            "current": each.digest == current,
+            "started": record.started or None,
+            "ended": record.ended or None,
+            "outcome": record.outcome.value if record.turn else None,
+            "good": record.good,
+            "manager": record.manager or None,
+            "packages": {key: package.get("version") for key, package in (packages or {}).items()},
+            "changes": changes,
+            "problem": each.problem or None,
+        }
+        row = (each.revision, record.started, record.ended, item["outcome"], record.good, record.manager)
+        table.add((*row, "; ".join(changes)), item, f"controllerrevision.apps/{each.metadata.name}")
+        before = packages
+    events = _events(revisions)
+    if printer.flags.output in (Output.JSON, Output.YAML):
+        printer.document({"nodewright": name, "revisions": table.items, "events": events.items})
+    else:
+        printer.table(table, empty=f'NodeWright "{name}" has no stored revision')
+    if printer.flags.output.is_for_people and events.rows:
+        printer.line("")
+        printer.table(events, empty="")
+    for note in _gaps(revisions, current):
+        printer.note(note)
+
+
+def _events(revisions: Sequence[Revision]) -> Table:
+    table = Table(_EVENTS)
+    found = [(each.revision, event) for each in revisions for event in each.record.events]
+    for number, event in sorted(found, key=lambda each: each[1].time):
+        row = (event.time, number, event.action, event.user, event.message)
+        table.add(row, dict(zip(("time", "revision", "event", "user", "message"), row, strict=True)), "")
+    return table
+
+
+def _gaps(revisions: Sequence[Revision], current: str) -> Iterator[str]:
+    for each in revisions:
+        if each.problem:
+            yield f"revision {each.revision} {each.problem}, so it cannot be the target of a rollback"
+        if each.record.truncated:
+            yield f"revision {each.revision} had more events than are kept"
+    if all(each.digest != current for each in revisions):
+        yield "the current packages are not stored yet; check that the operator runs and may write ControllerRevisions"
+
+
+def _differences(before: Packages | None, after: Packages) -> Iterator[str]:
+    """Name what changed in each package. Only versions are quoted, since other values can be long or sensitive."""
+    for name in sorted({*(before or ()), *after}):
+        old, new = (before or {}).get(name), after.get(name)
+        if new is None:
+            yield f"{name} removed"
+        elif old is None:
+            yield f"{name} {new.get('version')}{'' if before is None else ' added'}"
+        elif old != new:
+            versions = f"{old.get('version')} → {new.get('version')}"
+            fields = [versions if path == "version" else path for path in _changed(old, new)]
+            yield f"{name} {shortened(sorted(fields), 5)}"
+
+
+def _changed(old: Any, new: Any) -> Iterator[str]:
+    for key in old.keys() | new.keys():
+        one, other = old.get(key, {}), new.get(key, {})
+        if isinstance(one, dict) and isinstance(other, dict):
+            yield from (f"{key}.{path}" for path in _changed(one, other))
+        elif one != other:
+            yield key
+
+
+def _show_nodes(printer: Printer, name: str, revisions: Sequence[Revision], nodes: Sequence[Node]) -> None:
+    table, numbers = Table(_CHANGES), {each.digest: each.revision for each in revisions}
+    for node in nodes:
+        for each in changes_of(name, node):
+            item = _item(node.name, numbers.get(each.digest), each)
+            revision = f"{item['revision'] or 'unknown'}{' (rollback)' if each.rollback else ''}"
+            outcome = f"{item['outcome']}{each.accepted_by and f' by {each.accepted_by}'}"
+            times = (each.started, each.cordoned, " ".join(each.rebooted), each.uncordoned)
+            failures = "; ".join(failure.message for failure in each.failures)
+            table.add((node.name, revision, *times, outcome, failures), item, f"node/{node.name}")
+    printer.table(table, empty=f'NodeWright "{name}" has recorded no change of {shortened([n.name for n in nodes], 3)}')
+
+
+def _item(node: str, number: int | None, change: NodeChange) -> dict[str, Any]:
+    return {
+        "node": node,
+        "revision": number,
+        "rollback": change.rollback,
+        "started": change.started,
+        "cordoned": change.cordoned or None,
+        "rebooted": list(change.rebooted),
+        "back": change.uncordoned or None,
+        "ended": change.ended or None,
+        "outcome": change.outcome or Outcome.IN_PROGRESS.value,
+        "acceptedBy": change.accepted_by or None,
+        "failedAttempts": change.failed_attempts,
+        "failures": msgspec.to_builtins(list(change.failures)),
+    }

@@ -1,0 +1,114 @@
+"""`rollback NAME`: shows what a rollback would run, asks, and sets the annotation that starts it (RBK-3)."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+import msgspec
+
+from nodewright.api import keys
+from nodewright.cli.cluster import changes
+from nodewright.cli.cluster.found import Known, editable
+from nodewright.cli.cluster.revisions import author, revisions_of
+from nodewright.cli.cluster.session import Session
+from nodewright.cli.cluster.view import look
+from nodewright.cli.failure import CommandFailed
+from nodewright.cli.preview.rollback_steps import rollback_steps
+from nodewright.engine.rollout.predecessors import is_held
+from nodewright.model.effective_spec import with_rollback
+from nodewright.model.objects import NodeWrightObject
+from nodewright.model.revisions import Revision, last_good, owned_by, packages_of
+from nodewright.model.rollback import Request, annotations_for, count_of, request_of
+from nodewright.model.snapshot import CR
+from nodewright.words import counted, shortened
+from nodewright.workloads.revisions import packages_digest
+
+
+async def start(session: Session, name: str, to: int | None, *, yes: bool) -> int:
+    """Roll back to revision `to`, or to the last good one."""
+    cr = editable(await session.nodewright(name))
+    meta = cr.object.metadata
+    if meta.deletion_timestamp is not None:
+        raise CommandFailed(f'NodeWright "{name}" is being deleted; see: kubectl nodewright explain {name}')
+    revisions = owned_by(meta, await revisions_of(session, meta))
+    target, by = _target(cr, revisions, to), await author(session)
+    request = Request.of(_number(cr, revisions), packages_of(cr.spec), target, time=by.time, user=by.user)
+    if (present := request_of(meta)) and (present.digest, present.packages) == (request.digest, request.packages):
+        session.printer.note(f'NodeWright "{name}" is already rolled back to revision {target.revision}')
+        return await changes.carry_out(session, [], question=None, yes=yes)
+    values = annotations_for(meta, request)
+    after = with_rollback(CR(msgspec.structs.replace(meta, annotations=meta.annotations | values), cr.spec), revisions)
+    if after.rollback is None:
+        raise CommandFailed(f'NodeWright "{name}": the rollback {after.faults[0].message.rpartition("; ")[0]}')
+    details = await _preview(session, after, target)
+    effect = f"revision {request.source} is withdrawn"
+    change = replace(_change(cr.object, values, f"rolled back to revision {request.target}", effect), details=details)
+    question = f"Roll back {name} from revision {request.source} to revision {request.target}?"
+    return await changes.carry_out(session, [change], question=question, yes=yes)
+
+
+async def cancel(session: Session, name: str, *, yes: bool) -> int:
+    """End the rollback, so that the spec applies again."""
+    cr = await session.nodewright(name)
+    if keys.ROLLBACK not in cr.metadata.annotations:
+        raise CommandFailed(f'NodeWright "{name}" has no rollback to cancel; see: kubectl nodewright history {name}')
+    by = await author(session, str(count_of(cr.metadata)))
+    values = {keys.ROLLBACK: None, keys.ROLLBACK_CANCELLED_BY: by.dump()}
+    change = _change(cr, values, "rollback cancelled", "the withdrawn packages roll out again")
+    return await changes.carry_out(session, [change], question=f"Cancel the rollback of {name}?", yes=yes)
+
+
+def _number(cr: Known, revisions: list[Revision]) -> int:
+    """Return the number that the spec's revision has, or will get when the operator stores it."""
+    numbers = {each.digest: each.revision for each in revisions}
+    return numbers.get(packages_digest(cr.spec), max(numbers.values()) + 1)
+
+
+def _target(cr: Known, revisions: list[Revision], to: int | None) -> Revision:
+    current, choose = packages_digest(cr.spec), f"choose one with --to from: kubectl nodewright history {cr.name}"
+    target = last_good(revisions, other_than=current) if to is None else {r.revision: r for r in revisions}.get(to)
+    if target is None:
+        missing = "no earlier good revision" if to is None else f"no stored revision {to}"
+        raise CommandFailed(f'NodeWright "{cr.name}" has {missing}; apply a fixed manifest, or {choose}')
+    subject = f'revision {target.revision} of NodeWright "{cr.name}"'
+    if target.digest == current:
+        raise CommandFailed(f"{subject} is the current one; end a rollback with --cancel, or {choose}")
+    if target.problem:
+        raise CommandFailed(f"{subject} {target.problem}; apply its manifest, or {choose}")
+    return target
+
+
+async def _preview(session: Session, after: CR, target: Revision) -> dict[str, object]:
+    """Print what will run, and return it for `-o json`."""
+    assert after.rollback is not None
+    printer, request = session.printer, after.rollback.request
+    steps = rollback_steps(await look(session, after.name), after)
+    say = printer.prose if session.flags.output.is_for_people else printer.note
+    say(f"{after.name}: revision {request.source} → {request.target}{'' if steps else '; no stage runs on any node'}")
+    for step, nodes in steps.items():
+        versions = " → ".join(dict.fromkeys(each or "none" for each in (step.before, step.after)))
+        where = f"{counted(len(nodes), 'node')} ({shortened(nodes, changes.SHOWN)})"
+        say(f"  {step.package} {versions} on {where}: {', '.join(step.stages)}")
+    for limit in after.rollback.limits:
+        say(f"  Not undone: {limit}")
+    if not target.record.good:
+        printer.note(f"Warning: revision {request.target} is not known to be good, and gets no soak or approval")
+    if is_held(after):
+        printer.note(f"Warning: {after.name} is paused or disabled; nothing runs until you resume or enable it")
+    listed = [
+        {"package": step.package, "from": step.before, "to": step.after, "stages": list(step.stages), "nodes": nodes}
+        for step, nodes in steps.items()
+    ]
+    return {"from": request.source, "to": request.target, "steps": listed, "notUndone": list(after.rollback.limits)}
+
+
+def _change(cr: NodeWrightObject, values: Mapping[str, str | None], done: str, effect: str) -> changes.Change:
+    """Return a change that applies only to the spec and the rollback that the user has seen."""
+    change, seen = changes.of_annotations(cr, values, done, effect), cr.metadata
+
+    def patch(raw: bytes) -> changes.Patch:
+        live = msgspec.json.decode(raw, type=NodeWrightObject).metadata
+        if (live.generation, count_of(live)) != (seen.generation, count_of(seen)):
+            raise CommandFailed("it was edited or rolled back meanwhile, so nothing was written; run the command again")
+        return [{"op": "test", "path": "/metadata/generation", "value": seen.generation}, *change.patch(raw)]
+
+    return replace(change, patch=patch)

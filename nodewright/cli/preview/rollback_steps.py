@@ -1,0 +1,61 @@
+"""Computes which stages a rollback would run on which nodes (RBK-3)."""
+
+from dataclasses import replace
+
+import msgspec
+
+from nodewright.api import keys
+from nodewright.cli.cluster.found import OnNode
+from nodewright.cli.cluster.view import Sight
+from nodewright.cli.preview.package_steps import Step, steps_of
+from nodewright.engine.node.config_changes import ConfigTarget, follow_config, is_of_other_config
+from nodewright.engine.node.cr_scope import Scope
+from nodewright.model.node_state import NodeState, State
+from nodewright.model.outcome import NodeOutcome
+from nodewright.model.snapshot import CR, UNKNOWN_AGENT_IMAGE, PlanSettings
+from nodewright.workloads.configmaps import config_digest
+
+
+def rollback_steps(sight: Sight, cr: CR) -> dict[Step, list[str]]:
+    """Return each step with its nodes. `cr` has the effective spec of the rollback."""
+    assert cr.spec is not None
+    scope = Scope.of(cr, cr.spec, PlanSettings(UNKNOWN_AGENT_IMAGE))
+    # While the NodeWright is paused, the engine follows versions, and leaves the configuration to `_with_config`.
+    paused = msgspec.structs.replace(cr.meta, annotations={**cr.meta.annotations, keys.PAUSE: "true"})
+    found: dict[Step, list[str]] = {}
+    for node, planned in sorted(sight.plan(replace(cr, meta=paused)).outcomes.items()):
+        outcome = msgspec.structs.replace(planned, entries=_with_config(scope, planned.entries))
+        for step in _steps(scope, outcome):
+            found.setdefault(step, []).append(node)
+    return found
+
+
+def _with_config(scope: Scope, entries: NodeState) -> NodeState:
+    """Return the entries as they will be once the target's configuration is mounted."""
+    configs = {}
+    for name, package in scope.spec.packages.items():
+        wanted, withdrawn = package.config_map, scope.written.packages.get(name, package).config_map
+        entry, digest = entries.get(f"{name}|{package.version}"), config_digest(wanted)
+        changed = tuple(key for key in {*wanted, *withdrawn} if wanted.get(key) != withdrawn.get(key))
+        configs[name] = ConfigTarget(digest, keys=changed if entry and is_of_other_config(entry, digest) else ())
+    return follow_config(scope, entries, configs, ignored=False)
+
+
+def _steps(scope: Scope, outcome: NodeOutcome) -> list[Step]:
+    """An uninstall starts only when the running stage has ended, so the entries may not show it yet."""
+    assert scope.rollback is not None
+    node, rollback = outcome.plan.node, scope.rollback
+    leaving = {
+        entry.name: entry.version
+        for entry in outcome.entries.values()
+        if rollback.uninstalls(entry) or (entry.name in scope.uninstalls and entry.begun)
+    }
+    steps = [
+        Step(name, version, None, ("uninstall", *["uninstall-interrupt"] * bool(scope.spec.packages[name].interrupt)))
+        for name, version in leaving.items()
+    ]
+    stored = sorted(OnNode(node, scope.name, None).entries, key=lambda each: each.generation)
+    begun = {each.name: each.version for each in stored if each.begun and each.state is not State.UNKNOWN}
+    staying = {key: entry for key, entry in outcome.entries.items() if entry.name not in leaving}
+    rest = steps_of(scope.name, scope.spec, {node.name: msgspec.structs.replace(outcome, entries=staying)})
+    return steps + [replace(each, before=None if each.package in leaving else begun.get(each.package)) for each in rest]

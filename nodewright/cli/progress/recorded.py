@@ -1,0 +1,61 @@
+"""Adds the nodes' histories to a report. Unlike Jobs, they do not expire (RBK-2)."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from nodewright.api.instants import parse_instant
+from nodewright.model.node_history import NodeChange, changes_of
+from nodewright.model.objects import Node
+from nodewright.model.revisions import Outcome
+from nodewright.simulator.outcome import CrOutcome, Failure
+from nodewright.simulator.timeline import Span
+from nodewright.words import counted, shortened
+
+Recorded = Mapping[str, Sequence[NodeChange]]
+
+
+def latest_changes(cr: str, nodes: Iterable[Node]) -> Recorded:
+    """Return each node's last change, with the failed or unfinished changes that led to it."""
+    found = {}
+    for node in nodes:
+        changes = [each for each in changes_of(cr, node) if parse_instant(each.started) is not None]
+        done = [i for i, each in enumerate(changes[:-1], 1) if each.outcome in (Outcome.COMPLETE, "Accepted")]
+        if changes:
+            found[node.name] = changes[max(done, default=0) :]
+    return found
+
+
+def cordons_of(changes: Iterable[NodeChange]) -> Iterator[tuple[float, float | None]]:
+    """Yield the start and the end of each cordon. A cordon that passes to the next change ends with its own."""
+    for each in changes:
+        if (start := parse_instant(each.cordoned)) is not None:
+            yield start, parse_instant(each.uncordoned or each.ended)
+
+
+def with_lost_failures(outcome: CrOutcome, recorded: Recorded, spans: Mapping[str, Sequence[Span]]) -> CrOutcome:
+    """Count the failed attempts whose Jobs are gone."""
+    lost = {}
+    for node, changes in sorted(recorded.items()):
+        drawn = sum(span.failed + span.omitted for span in spans.get(node, ()))
+        if (attempts := sum(each.failed_attempts for each in changes) - drawn) > 0:
+            lost[node] = attempts
+    if not lost:
+        return outcome
+    failure = Failure(
+        package="", version="", stage="", outcome="failed:Job deleted", attempts=sum(lost.values()), nodes=tuple(lost)
+    )
+    return replace(outcome, failures=(*outcome.failures, failure))
+
+
+def notes_of(recorded: Recorded, picked: Iterable[str]) -> Iterator[str]:
+    """Yield what the timeline cannot draw, and what is unknown."""
+    changes = [(node, each) for node, its in sorted(recorded.items()) for each in its]
+    if failures := [f"{node} at {it.time} ({it.message})" for node, each in changes for it in each.failures]:
+        yield f"recorded failures: {shortened(failures, 5)}"
+    if accepted := [f"{node} by {each.accepted_by}" for node, each in changes if each.accepted_by]:
+        yield f"accepted without passing the health checks: {shortened(accepted, 10)}"
+    if unknown := sum(node not in recorded for node in picked):
+        yield (
+            f"no history is recorded for {counted(unknown, 'node')}: cordon times are estimates, "
+            "and failed attempts are unknown once their Jobs are deleted"
+        )

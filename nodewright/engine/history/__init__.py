@@ -1,0 +1,1 @@
+"""Stores revisions, records what happens to them, and starts automatic rollbacks (RBK)."""

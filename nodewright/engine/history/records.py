@@ -1,0 +1,136 @@
+"""Brings the record of each revision up to date: its outcome, whether it is good, and who did what (RBK-1, RBK-2)."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from nodewright.api import keys
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.status.pass_result import PassResult
+from nodewright.engine.status.rollback import is_settled
+from nodewright.engine.writes.history_patch import failure_of
+from nodewright.model.authors import Author, field_manager, stated_author
+from nodewright.model.health_record import HealthRecord, number_for
+from nodewright.model.node_history import changes_of
+from nodewright.model.revisions import Action, Occurrence, Outcome, Record, Revision
+from nodewright.model.rollback import OPERATOR, count_of
+from nodewright.model.texts import shorten
+from nodewright.model.times import rfc3339
+from nodewright.words import shortened
+
+MOST_EVENTS: Final = 100
+
+
+def of_current(
+    result: PassResult, health: HealthRecord | None, current: Revision | None, revisions: Sequence[Revision]
+) -> Record:
+    """Return the record of the revision that the spec has. `current` is None if that is not stored yet."""
+    record, now = Record() if current is None else current.record, rfc3339(result.now)
+    if not record.turn or current is not revisions[-1]:
+        record = _applied(result, record, turn=revisions[-1].record.turn + 1 if revisions else 1)
+    halt = halt_of(result, health)
+    if halt and not record.halted:
+        record = _with(record, Occurrence(now, Action.HALTED, halt, OPERATOR))
+    known = {event.key for each in revisions for event in each.record.events}
+    for event in (*_approvals(result, health), *_accepts(result, health), *_rollbacks(result, record)):
+        if event.key not in known:
+            record = _with(record, event)
+    return _with_outcome(result, replace(record, halted=bool(halt)))
+
+
+def of_earlier(result: PassResult, revision: Revision) -> Record:
+    """Return the record of a revision that the spec no longer has."""
+    record, rollback = revision.record, result.cr.rollback
+    if rollback is not None and rollback.request.source == revision.revision:
+        record = replace(record, good=False, outcome=Outcome.ROLLED_BACK)
+    if record.ended:
+        return record
+    outcome = Outcome.SUPERSEDED if record.outcome is Outcome.IN_PROGRESS else record.outcome
+    return replace(record, ended=rfc3339(result.now), outcome=outcome)
+
+
+def halt_of(result: PassResult, health: HealthRecord | None) -> str:
+    """Say what has halted this revision, or return "". Failures from before the last edit do not count."""
+    stopped = [each.compartment.name for each in result.compartments if each.state.should_stop]
+    if result.changes or not (stopped or (health is not None and health.halted)):
+        return ""
+    texts = [f"compartment {name} stopped" for name in stopped]
+    for each in health.failed.values() if health is not None else ():
+        node = result.facts.get(each.name)
+        if not each.edited:
+            texts.append(f"{each.name} ({'deleted' if node is None else failure_of(node) or 'being retried'})")
+    texts += [f"{name} (deleted)" for name in health.lost] if health is not None else []
+    return shorten(shortened(sorted(texts), 3), 512) if texts else ""
+
+
+def has_run(result: PassResult, node: NodeFacts) -> bool:
+    """Whether the node's latest stage belonged to the current revision."""
+    ran = [each for each in changes_of(result.cr.name, node.node) if each.ran]
+    return bool(ran) and ran[-1].digest == result.scope.digest
+
+
+def _applied(result: PassResult, before: Record, *, turn: int) -> Record:
+    now, manager = rfc3339(result.now), field_manager(result.cr.meta, "spec", "packages").user
+    record = Record(turn, now, manager=manager, good=before.good, events=before.events, truncated=before.truncated)
+    earlier = f"its previous rollout ran from {before.started} to {before.ended}: {before.outcome}"
+    return _with(record, Occurrence(now, Action.REAPPLIED, earlier, manager)) if before.turn else record
+
+
+def _with_outcome(result: PassResult, record: Record) -> Record:
+    now = rfc3339(result.now)
+    if result.cr.rollback is not None:
+        ended = record.ended if record.outcome is Outcome.ROLLED_BACK else ""
+        ended = ended or (now if is_settled(result) else "")
+        withdrawn = record.withdrawn or result.scope.rolls_back
+        return replace(record, outcome=Outcome.ROLLED_BACK, ended=ended, good=False, withdrawn=withdrawn)
+    if record.outcome is Outcome.COMPLETE and record.good:
+        return record
+    if not is_settled(result):
+        return replace(record, outcome=Outcome.HALTED if record.halted else Outcome.IN_PROGRESS, ended="")
+    # Earlier releases kept no history on the nodes.
+    is_adopted = record.turn == 1
+    ran = any(
+        node.complete and ((is_adopted and node.entries) or has_run(result, node)) for node in result.facts.values()
+    )
+    ended = record.ended if record.outcome is Outcome.COMPLETE else now
+    return replace(record, outcome=Outcome.COMPLETE, ended=ended, good=record.good or ran)
+
+
+def _with(record: Record, event: Occurrence) -> Record:
+    """Add an event. A full record takes no further accept, because nodes keep showing those that it would drop."""
+    is_full = len(record.events) >= MOST_EVENTS
+    if is_full and event.action == Action.ACCEPTED:
+        return replace(record, truncated=True)
+    event = replace(event, time=event.time[:32], user=shorten(event.user, 256), message=shorten(event.message, 640))
+    return replace(record, events=(*record.events, event)[-MOST_EVENTS:], truncated=is_full)
+
+
+def _approvals(result: PassResult, health: HealthRecord | None) -> Iterator[Occurrence]:
+    meta = result.cr.meta
+    value = meta.annotations.get(keys.APPROVED, "")
+    if health is None or value not in health.spent or not any(health.approved.values()):
+        return
+    if batch := number_for(health.revision, value.partition(".")[0]):
+        author = stated_author(meta, keys.APPROVED_BY, of=value)
+        author = author or field_manager(meta, "metadata", "annotations", keys.APPROVED)
+        yield Occurrence(author.time or rfc3339(result.now), Action.APPROVED, f"batch {batch}", author.user, value)
+
+
+def _accepts(result: PassResult, health: HealthRecord | None) -> Iterator[Occurrence]:
+    for name, node in result.facts.items() if health is not None else ():
+        if node.health is not None and (author := node.health.accepted) and node.health.revision == result.revision:
+            yield Occurrence(
+                author.time, Action.ACCEPTED, f"{name} ({author.of})", author.user, f"{name}/{author.time[:32]}"
+            )
+
+
+def _rollbacks(result: PassResult, record: Record) -> Iterator[Occurrence]:
+    rollback, count, now = result.cr.rollback, count_of(result.cr.meta), rfc3339(result.now)
+    if rollback is not None:
+        request = rollback.request
+        text = f"to revision {request.target}; {request.cause}"
+        yield Occurrence(request.time or now, Action.ROLLBACK, text, request.user, f"rollback/{count}")
+    elif record.outcome is Outcome.ROLLED_BACK:
+        author = stated_author(result.cr.meta, keys.ROLLBACK_CANCELLED_BY, of=str(count)) or Author(time=now)
+        yield Occurrence(author.time, Action.CANCELLED, "the spec applies again", author.user, f"cancel/{count}")

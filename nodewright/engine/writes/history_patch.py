@@ -1,0 +1,80 @@
+"""Records a node's changes in the patches that make them, so that the history costs no write of its own (RBK-2)."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from nodewright.api import keys
+from nodewright.api.status import Status
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.progress import Progress
+from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.starts import Starts
+from nodewright.model.health import Phase
+from nodewright.model.node_history import KEPT, NodeChange, NodeFailure, changes_of, dump
+from nodewright.model.revisions import Outcome
+from nodewright.model.texts import shorten
+from nodewright.model.times import rfc3339
+
+_LONGEST: Final = 200
+
+
+def history_annotation(
+    context: Context, facts: NodeFacts, starts: Starts, status: Status, patched: Mapping[str, str | None]
+) -> dict[str, str | None]:
+    """Return the change to `history_<cr>` that goes with the `patched` annotations, or {}."""
+    scope, now = context.scope, rfc3339(context.now)
+    before = changes_of(scope.name, facts.node)
+    changes = list(before)
+    is_cordoned = patched.get(scope.keys.cordon, facts.own_cordon) in ("true", True)
+    if changes and not changes[-1].ended:
+        changes[-1] = _observed(changes[-1], facts, status, now, is_cordoned=is_cordoned)
+    runs = any(entry.run for entry in starts.entries.values())
+    if runs or starts.takes_cordon:
+        last = changes[-1] if changes else None
+        if last is None or last.ended or last.digest != scope.digest or (is_cordoned and last.uncordoned):
+            if last is not None and not last.ended:
+                changes[-1] = replace(last, ended=now, outcome=last.outcome or Outcome.SUPERSEDED, boot_id="")
+            boot_id = facts.node.status.node_info.boot_id[:_LONGEST]
+            changes.append(NodeChange(scope.digest, now, rollback=scope.rolls_back, boot_id=boot_id))
+        last = changes[-1]
+        cordoned = last.cordoned or (now if is_cordoned else "")
+        changes[-1] = replace(last, ran=last.ran or runs, cordoned=cordoned, outcome="")
+    return {} if tuple(changes) == before else {keys.history_key(scope.name): dump(changes)}
+
+
+def failure_of(node: NodeFacts) -> str:
+    """Say which stage or health check has failed on the node, or return ""."""
+    for package in node.packages:
+        if package.progress is Progress.FAILED and package.reason is not None:
+            return package.reason.text
+    return node.health.failure_text if node.health is not None and node.health.phase is Phase.FAILED else ""
+
+
+def _observed(change: NodeChange, facts: NodeFacts, status: Status, now: str, *, is_cordoned: bool) -> NodeChange:
+    """Add what has happened since the last patch."""
+    if (boot_id := facts.node.status.node_info.boot_id[:_LONGEST]) not in (change.boot_id, ""):
+        change = replace(change, boot_id=boot_id, rebooted=(*change.rebooted, now)[-KEPT:] if change.boot_id else ())
+    if attempts := _failed_attempts(facts):
+        change = replace(change, failed_attempts=change.failed_attempts + attempts)
+    if status is Status.ERRORING and facts.last_status != status:
+        failure = NodeFailure(now, shorten(failure_of(facts) or "the drain or the node timed out", _LONGEST))
+        change = replace(change, outcome="Failed", failures=(*change.failures, failure)[-KEPT:])
+    if change.cordoned and not (change.uncordoned or (is_cordoned and facts.node.spec.unschedulable)):
+        change = replace(change, uncordoned=now)
+    if facts.health is not None and facts.health.accepted is not None:
+        change = replace(change, accepted_by=shorten(facts.health.accepted.user, _LONGEST))
+    if not is_cordoned and (facts.complete or not change.ran):
+        outcome = "Accepted" if change.accepted_by else Outcome.COMPLETE if change.ran else "Unchanged"
+        change = replace(change, ended=now, outcome=outcome, boot_id="")
+    return change
+
+
+def _failed_attempts(facts: NodeFacts) -> int:
+    """Count the attempts that node state records now. The restarts of an interrupt are part of a reboot."""
+    return sum(
+        max(0, entry.restarts - stored.restarts)
+        for key, entry in facts.entries.items()
+        if (stored := facts.before.get(key)) is not None and not entry.stage.is_interrupt
+    )

@@ -1,0 +1,121 @@
+"""Substitutes the packages of a rollback's target into the spec (RBK-3).
+
+This is the only place that does so. The operator, admission and the plugin all call `with_rollback`.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from nodewright.api import keys
+from nodewright.api.nodewright import NodeWrightSpec, Package, parse_nodewright_spec
+from nodewright.api.shape import Fault, entry
+from nodewright.api.validation import validate_nodewright
+from nodewright.model.revisions import Packages, Revision, packages_of
+from nodewright.model.rollback import Rollback, is_lower, request_of
+from nodewright.model.snapshot import CR
+
+
+def with_rollback(cr: CR, revisions: Iterable[Revision]) -> CR:
+    """Return the NodeWright with its effective spec. If a rollback is impossible, it has no spec and says why."""
+    if keys.ROLLBACK not in cr.meta.annotations or cr.spec is None:
+        return cr
+    if (request := request_of(cr.meta)) is None:
+        return _held(cr, "is not a readable request")
+    written = packages_of(cr.spec)
+    request = request.without_edited(written)
+    if not request.packages:
+        return cr
+    target = min((each for each in revisions if each.digest == request.digest), key=lambda r: r.problem, default=None)
+    if target is None or target.problem:
+        problem = "is missing, or ControllerRevisions cannot be listed" if target is None else target.problem
+        return _held(cr, f"asks for revision {request.target}, which {problem}")
+    earlier = target.packages()
+    is_whole = all(written.get(name) == earlier.get(name) for name in {*written, *earlier} - request.packages.keys())
+    spec = _parsed(cr.spec, _substituted(written, earlier, request.packages), is_whole=is_whole)
+    if isinstance(spec, list):
+        return _held(cr, f"asks for revision {request.target}, which gives an invalid spec ({spec[0]})")
+    withdrawn = {name: each for name, each in cr.spec.packages.items() if name in request.packages}
+    downgrades = {
+        name: spec.packages[name].version
+        for name, each in withdrawn.items()
+        if each.uninstall.enabled and is_lower(spec.packages[name].version, each.version)
+    }
+    rollback = Rollback(request, cr.spec, is_whole, downgrades, tuple(_limits(withdrawn, spec.packages, downgrades)))
+    return replace(cr, spec=_with_config_interrupts(spec, withdrawn), faults=(), rollback=rollback)
+
+
+def _held(cr: CR, problem: str) -> CR:
+    """Start nothing, because the spec has the revision that was withdrawn. A deletion does not wait."""
+    if cr.meta.deletion_timestamp is not None:
+        return cr
+    way_out = f"edit the withdrawn packages, or run: kubectl nodewright rollback {cr.name} --cancel"
+    fault = Fault(entry("metadata.annotations", keys.ROLLBACK), None, f"{problem}; {way_out}")
+    return replace(cr, spec=None, faults=(fault,), legible=cr.spec)
+
+
+def _substituted(written: Packages, earlier: Packages, names: Collection[str]) -> Packages:
+    packages = {name: each for name, each in written.items() if name not in names}
+    packages |= {name: _with_interrupt(earlier[name], written.get(name, {})) for name in names if name in earlier}
+    leaving = {
+        name: each
+        for name, each in written.items()
+        if name not in packages and each.get("uninstall", {}).get("enabled")
+    }
+    versions = {name: each.get("version") for name, each in (packages | leaving).items()}
+    for name, each in leaving.items():
+        needs = {other: versions[other] for other in each.get("dependsOn", ()) if other in versions}
+        packages[name] = {**each, "dependsOn": needs, "uninstall": {"enabled": True, "apply": True}}
+    return dict(sorted(packages.items()))
+
+
+def _with_interrupt(target: Mapping[str, Any], withdrawn: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Undoing a change needs the interrupt that made it live, even if the target has none or a weaker one."""
+    theirs, own = withdrawn.get("interrupt"), target.get("interrupt")
+    runs_again = any(target.get(key) != withdrawn.get(key) for key in ("version", "host"))
+    is_needed = runs_again and theirs is not None and (own is None or theirs["type"] == "reboot")
+    return {**target, "interrupt": theirs} if is_needed else target
+
+
+def _with_config_interrupts(spec: NodeWrightSpec, withdrawn: Mapping[str, Package]) -> NodeWrightSpec:
+    """Do the same for `configInterrupts`. This follows validation, since the target may lack the keys they name."""
+    packages = dict(spec.packages)
+    for name, theirs in withdrawn.items():
+        if (own := packages.get(name)) is not None and own.host is None and own.version == theirs.version:
+            interrupts = own.config_interrupts | theirs.config_interrupts
+            packages[name] = own.model_copy(update={"config_interrupts": interrupts})
+    return spec.model_copy(update={"packages": packages})
+
+
+def _parsed(written: NodeWrightSpec, packages: Packages, *, is_whole: bool) -> NodeWrightSpec | list[Fault]:
+    waived = {"soak", "approve_after"} if is_whole else set()  # RBK-5
+    health = written.health and written.health.model_dump(by_alias=True, exclude_defaults=True, exclude=waived)
+    parts = parse_nodewright_spec({"packages": packages, "health": health})
+    if isinstance(parts, list):
+        return parts
+    spec = written.model_copy(update={"packages": parts.packages, "health": parts.health})
+    return validate_nodewright(spec) or spec
+
+
+def _limits(
+    withdrawn: Mapping[str, Package], packages: Mapping[str, Package], downgrades: Collection[str]
+) -> Iterator[str]:
+    for name, theirs in withdrawn.items():
+        own = packages.get(name)
+        if own is None:
+            yield f"package {name} stays where it ran, because it has no uninstall.enabled"
+        elif theirs.host is not None:
+            yield from _host_limits(name, theirs, own)
+        elif own.version != theirs.version and name not in downgrades:
+            yield f"package {name} {own.version} is applied over {theirs.version}, which is not uninstalled"
+        elif own.version == theirs.version and (own.image_reference, own.env) != (theirs.image_reference, theirs.env):
+            yield f"package {name} has the same version, so stages that ran with the other image or env do not rerun"
+
+
+def _host_limits(name: str, withdrawn: Package, target: Package) -> Iterator[str]:
+    before = target.host.declaration if target.host is not None and not target.uninstall.apply else {}
+    after = withdrawn.host.declaration if withdrawn.host is not None else {}
+    if any(each not in before.get("scripts", ()) and not each.get("undo") for each in after.get("scripts", ())):
+        yield f"package {name} has a new or changed script without undo"
+    if any(each not in before.get("osPackages", ()) for each in after.get("osPackages", ())):
+        yield f"the OS packages of package {name} stay as they are, unless the target declares them"

@@ -1,0 +1,50 @@
+"""RBK-3 to RBK-7: what a rollback asks for, and which nodes it may touch."""
+
+from tests.simulation.combined.judge.check import Check, Problems, Start
+from tests.simulation.combined.judge.record import Host, Record, Rollout, Run, Spec
+
+
+def in_effect(rollout: Rollout) -> Spec:
+    """The spec that a user expects to be rolled out."""
+    if not rollout.withdrawn:
+        return rollout.manifest
+    packages = dict(rollout.manifest["packages"])
+    for name, withdrawn in rollout.withdrawn.items():
+        if name in rollout.target:
+            packages[name] = rollout.target[name]
+        elif withdrawn.get("uninstall", {}).get("enabled"):
+            packages[name] = withdrawn | {"uninstall": {"enabled": True, "apply": True}}
+        else:
+            del packages[name]
+    spec = rollout.manifest | {"packages": packages}
+    if rollout.rolls_back and "health" in spec:
+        spec["health"] = {key: each for key, each in spec["health"].items() if key not in ("soak", "approveAfter")}
+    return spec
+
+
+class Rollbacks(Check):
+    def __init__(self, record: Record) -> None:
+        super().__init__(record)
+        self._ran: dict[tuple[Rollout, Host], list[Run]] = {}
+
+    def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:
+        self._ran.setdefault((rollout, host), []).append(run)
+        return ()
+
+    def started(self, start: Start) -> Problems:
+        rollout, host = start.rollout, start.host
+        ran = self._ran.get((rollout, host), ())
+        began = any(each.content != rollout.wanted.get(each.package) or each.stage == "uninstall" for each in ran)
+        if rollout.rolls_back and start.disrupts and not (began or host.rerun or rollout.missing(host)):
+            yield f"RBK-4 needless-drain: {start}, which never began the withdrawn revision"
+
+    def published(self, rollout: Rollout) -> Problems:
+        if not rollout.withdrawn or rollout.deleting or not self.record.known(self.record.acted_at):
+            return
+        if self.record.known(rollout.edited_at) and (
+            "Ready" in rollout.conditions or "RolledBack" not in rollout.conditions
+        ):
+            yield f"RBK-6 unannounced: {rollout.name} is rolled back, and reports {sorted(rollout.conditions)}"
+        for host in self.record.nodes() if rollout.is_rolled_back else ():
+            if host.workable and rollout.selects(host) and (rollout.missing(host) or host.cordoned_by(rollout.name)):
+                yield f"RBK-6 untrue-end: the rollback has ended, and {host.name} is cordoned or lacks the target"

@@ -1,0 +1,103 @@
+"""`rollback`, `history`, and what other commands show of them. The API server has no Jobs."""
+
+import msgspec
+import pytest
+
+from nodewright.api import keys
+from nodewright.model.authors import Author
+from tests.unit.engine.cluster import CR_NAME
+from tests.unit.engine.health_world import DRAINS
+from tests.unit.rollback.fleets import REMOVABLE, configured, failed, installed
+
+
+def halted_by_config():
+    world = installed(configured("good"))
+    world.halt("1.0.0", configured("bad"))
+    return world
+
+
+@pytest.mark.parametrize("make", [failed, lambda: failed(REMOVABLE), halted_by_config])
+def test_the_preview_names_what_then_runs_and_writes_nothing(make):
+    """RBK-3."""
+    world = make()
+    plugin = world.copied()
+    (shown,) = plugin.run(f"rollback {CR_NAME} --dry-run -o json").json
+    world.rollback()
+    foreseen = [(node, stage) for step in shown["steps"] for node in step["nodes"] for stage in step["stages"]]
+    assert sorted(foreseen) == sorted((job.split(":")[0], job.split(":")[2]) for job in world.stages())
+    assert (shown["from"], shown["to"], plugin.writes) == (2, 1, [])
+
+
+def test_the_command_asks_and_changes_only_annotations():
+    """RBK-3."""
+    plugin = failed().copied()
+    before = plugin.cr_now(CR_NAME)
+    assert plugin.run(f"rollback {CR_NAME}", stdin="n\n").code == 1
+    assert plugin.cr_now(CR_NAME) == before
+    assert "driver 2.0.0 → 1.0.0 on 2 nodes (a, b)" in plugin.run(f"rollback {CR_NAME}", stdin="y\n").out
+    assert "already rolled back" in plugin.run(f"rollback {CR_NAME}").err
+    assert plugin.cr_now(CR_NAME)["spec"] == before["spec"]
+    assert plugin.run(f"rollback {CR_NAME} --cancel -y").code == 0
+    assert keys.ROLLBACK not in plugin.cr_now(CR_NAME)["metadata"]["annotations"]
+
+
+@pytest.mark.parametrize(
+    ("flags", "code", "text"),
+    [
+        ("", 1, "is damaged"),
+        ("--to 2", 1, "is the current one"),
+        ("--to 9", 1, "no stored revision 9"),
+        ("--cancel", 1, "no rollback to cancel"),
+        ("--cancel --to 1", 2, "cannot be used with"),
+    ],
+)
+def test_an_unusable_target_is_one_error(flags, code, text):
+    """RBK-3."""
+    world = failed()
+    target = world.stored()[1]
+    world.revisions[target.metadata.name] = msgspec.structs.replace(target, data=msgspec.Raw(b'{"packages":3}'))
+    plugin = world.copied()
+    result = plugin.run(f"rollback {CR_NAME} -y {flags}")
+    assert (result.code, text in result.err, plugin.writes) == (code, True, [])
+    assert "revision 1 is damaged" in plugin.run(f"history {CR_NAME}").err
+
+
+def test_the_history_has_halts_accepts_and_approvals_with_their_users():
+    """RBK-2."""
+    world = installed()
+    world.halt(approveAfter=[1])
+    plugin = world.copied()
+    assert f"kubectl nodewright rollback {CR_NAME}" in plugin.run(f"explain {CR_NAME}").out
+    plugin.run(f"health accept {CR_NAME} a -y")
+    world.annotate("a", **{keys.health_key(CR_NAME): plugin.keys_of("a")[f"health_{CR_NAME}"]})
+    world.run()
+    request = world.record().request
+    world.order(**{"approved": request, "approved-by": Author("on-call\x1b[2J", world.stamp(), request).dump()})
+    world.wait(600)
+
+    plugin = world.copied()
+    history = plugin.run(f"history {CR_NAME} -o json").json
+    assert [each["changes"] for each in history["revisions"]] == [["driver 1.0.0"], ["driver 1.0.0 → 2.0.0"]]
+    events = sorted((each["event"], each["user"]) for each in history["events"])
+    assert events == [("Accepted", plugin.user.name), ("Approved", "on-call\x1b[2J"), ("Halted", "nodewright-operator")]
+    assert "\x1b" not in plugin.run(f"history {CR_NAME}").out
+    last = plugin.run(f"history {CR_NAME} --node a -o json").json[-1]
+    assert last["cordoned"] < last["failures"][0]["time"] <= last["back"]
+    report = plugin.run(f"report {CR_NAME} -o json").json
+    assert report["nodewrights"][0]["maxOutOfService"] == 1
+    assert "accepted without passing" in str(report["notes"])
+
+
+def test_every_command_sees_the_effective_spec():
+    """RBK-2, RBK-3, RBK-6."""
+    world = failed(DRAINS)
+    assert world.copied().run("status -o json").json[0]["versions"] == {"driver": {"1.0.0": 1, "2.0.0": 2}}
+    world.rollback()
+    plugin = world.copied()
+    assert plugin.run("status -o json").json[0]["versions"] == {"driver": {"1.0.0": 3}}
+    assert "RolledBack: revision 2" in plugin.run(f"explain {CR_NAME}").out
+    assert plugin.run(f"node list --nodewright {CR_NAME}").out.count("1/1") == 3
+    (report,) = plugin.run(f"report {CR_NAME} -o json").json["nodewrights"]
+    assert (report["rolledBack"], report["maxOutOfService"], report["failures"][0]["nodes"]) == (True, 1, ["b"])
+    plugin.patch(f"/apis/{keys.API_VERSION}/nodewrights/{CR_NAME}", {"spec": {"serial": True}})  # generation 2
+    assert plugin.run(f"watch {CR_NAME}").code == 1

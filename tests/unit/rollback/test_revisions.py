@@ -1,0 +1,66 @@
+"""Which revisions are stored, and which are good."""
+
+from pathlib import Path
+
+import pytest
+
+from nodewright.api import keys
+from nodewright.api.nodewright import parse_nodewright_spec
+from nodewright.manifests.reader import read_manifests
+from nodewright.model.revisions import packages_of
+from tests.unit.engine.cluster import CR_NAME, package
+from tests.unit.engine.health_world import DRAINS
+from tests.unit.rollback.fleets import installed
+
+SAMPLES = Path(__file__).parents[3] / "deploy/samples"
+
+
+@pytest.mark.parametrize("path", [SAMPLES / "complete.yaml", *sorted(SAMPLES.glob("host/*"))], ids=lambda it: it.name)
+def test_stored_packages_mean_the_same(path):
+    """RBK-1."""
+    for spec in read_manifests([str(path)]).nodewrights.values():
+        assert parse_nodewright_spec({"packages": packages_of(spec)}).packages == spec.packages
+
+
+def test_ten_revisions_are_kept_with_the_last_good_one():
+    """RBK-1, RBK-2."""
+    world = installed(names="a")
+    for major in (*range(2, 14), 12):
+        world.hang("a", "config", f"{major}.0.0").plain(f"{major}.0.0")
+    assert (list(world.stored()), world.good()) == ([1, *range(5, 12), 13, 12], [1])
+    assert len(world.changes("a")) == 5
+
+
+def test_a_revision_that_ran_nowhere_is_not_good():
+    """RBK-1."""
+    world = installed()
+    world.plain(pkg=DRAINS | {"image": "registry.example/untried"})
+    assert (world.says("Ready"), world.good()) == ("NodesConverged", [1])
+
+
+def test_an_ignored_node_does_not_keep_a_revision_from_being_good():
+    """RBK-1."""
+    world = installed()
+    world.label("c", **{keys.IGNORE_LABEL: "true"})
+    world.plain("2.0.0")
+    assert world.good() == [1, 2]
+
+
+def test_a_spec_that_an_earlier_release_completed_is_good():
+    """RBK-1."""
+    world = installed(names="a")
+    world.revisions.clear()
+    world.annotate("a", **{keys.history_key(CR_NAME): None})
+    world.log.clear()
+    world.run()
+    assert (world.good(), world.log) == ([1], ["create revision"])
+
+
+def test_large_packages_and_a_damaged_history_stop_no_rollout():
+    """RBK-1, RBK-2."""
+    world = installed(names="a")
+    world.annotate("a", **{keys.history_key(CR_NAME): "[" * 5000})
+    world.cr(packages={name: package(configMap={"big": "x" * 600_000}) for name in ("one", "two")})
+    world.run()
+    assert (world.says("Ready"), len(world.changes("a"))) == ("NodesConverged", 1)
+    assert "too large" in world.stored()[2].problem
