@@ -23,6 +23,7 @@ from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.objects import Node
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
+from nodewright.model.snapshot import Snapshot
 from nodewright.simulator.durations import Durations
 from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import HealthRule
@@ -243,7 +244,7 @@ class _Simulation:
             self._timeline.start(self._epoch)
             self._load_manifests()
             self._listener.began(self._timeline)
-            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._health.added_to))
+            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._played))
             if workloads is not None:
                 cluster.run(workloads.run(), "workloads")
             if self._left:
@@ -310,6 +311,12 @@ class _Simulation:
             self._left -= 1
 
     # --- what is seen ----------------------------------------------------------------------------------------------
+
+    def _played(self, snapshot: Snapshot) -> Snapshot:
+        """Add the simulated health. `--fail` rules follow the effective spec, which a rollback changes."""
+        if snapshot.cr.spec is not None:
+            self._nodewrights[snapshot.cr.name] = snapshot.cr.spec
+        return self._health.added_to(snapshot)
 
     def _passed(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
         timeline, listener, now = self._timeline, self._listener, self._now()

@@ -1,0 +1,41 @@
+"""`simulate` with `onHalt: Rollback`."""
+
+import json
+
+import pytest
+
+from tests.unit.cli.test_simulate import simulate
+
+MANIFEST = """\
+apiVersion: nodewright.nvidia.com/v1alpha1
+kind: NodeWright
+metadata: {name: gpu}
+spec:
+  interruptionBudget: {count: %d}
+  health: {onHalt: Rollback, checks: [{name: gpus, allocatable: nvidia.com/gpu}]}
+  packages:
+    driver: {image: registry.example/driver, version: %s, interrupt: {type: reboot}, uninstall: {enabled: %s}}
+"""
+
+
+def played(folder, nodes, *more, uninstall=False):
+    (folder / "good.yaml").write_text(MANIFEST % (nodes, "1.0.0", uninstall))
+    (folder / "bad.yaml").write_text(MANIFEST % (1, "2.0.0", uninstall))
+    bad = ("--then", f"{folder}/bad.yaml@10m", "--fail", "version=2.0.0:lose_gpus=1")
+    done = simulate(f"{folder}/good.yaml", "--nodes", str(nodes), "-o", "json", *bad, *more)
+    (cr,) = json.loads(done.stdout)["nodewrights"]
+    reboots = sum(each["succeeded"] for each in cr["stages"] if each["stage"] in ("interrupt", "uninstall-interrupt"))
+    return done.returncode, cr, reboots - nodes
+
+
+@pytest.mark.parametrize("nodes", [3, pytest.param(100, marks=pytest.mark.slow)])
+def test_a_bad_version_costs_two_reboots(tmp_path, nodes):
+    """RBK-4, RBK-7."""
+    code, cr, reboots = played(tmp_path, nodes)
+    assert (code, cr["rolledBack"], cr["nodes"], reboots) == (1, True, {"complete": nodes}, 2)
+
+
+def test_an_uninstall_costs_one_more_and_the_revert_none(tmp_path):
+    """RBK-6."""
+    code, _, reboots = played(tmp_path, 3, "--then", f"{tmp_path}/good.yaml@50m", uninstall=True)
+    assert (code, reboots) == (0, 3)
