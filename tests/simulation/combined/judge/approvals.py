@@ -12,10 +12,9 @@ class Approvals(Check):
         self._canaries: dict[Rollout, list[Host]] = {}
 
     def revised(self, rollout: Rollout) -> Problems:
-        in_progress = (host for each, host, change in self.record.changes() if each is rollout and change.begun_at)
-        self._begun[rollout] = {
-            host: self.record.now for host in in_progress if host.cordoned or not rollout.missing(host)
-        }
+        # A node that is in progress, or already has the revision, may count as its first batch.
+        early = (host for host in self.record.nodes() if host.cordoned_by(rollout.name) or not rollout.missing(host))
+        self._begun[rollout] = dict.fromkeys(early, self.record.now)
         self._canaries[rollout] = []
         return ()
 
