@@ -22,7 +22,7 @@ def _failed_frees_place() -> AbstractContextManager[object]:
 
 def _reboot_unconfirmed() -> AbstractContextManager[object]:
     """SAF-5: a reboot is over when the node is back, not when its Job has succeeded."""
-    return mock.patch.object(facts, "follow_reboots", lambda settings, node, entries, jobs: jobs)
+    return mock.patch.object(facts, "follow_reboots", lambda settings, node, entries, jobs, **_: jobs)
 
 
 def _upgrade_without_apply() -> AbstractContextManager[object]:

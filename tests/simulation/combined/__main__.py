@@ -52,8 +52,10 @@ def main() -> int:
     bug = PLANTS[arguments.plant].bug if arguments.plant else contextlib.nullcontext
     with bug(), get_context("fork").Pool(arguments.processes) as pool:
         rows = [list(row) for _, row in groupby(names, _row)]
-        for name, report in zip(names, chain.from_iterable(pool.imap(_play, rows)), strict=True):
-            failed += report.failed
+        for count, report in enumerate(chain.from_iterable(pool.imap(_play, rows)), start=1):
+            name, failed = names[count - 1], failed + report.failed
+            if count % 25 == 0:
+                print(f"played {count} of {len(names)}, up to {name}", file=sys.stderr)
             if len(names) == 1 or (arguments.tell and report.failed):
                 print(f"=== {name}", *_described(scenario_of(name)), *report.history, sep="\n")
             for problem in report.problems:

@@ -48,6 +48,8 @@ def _differences(cached: Any, fresh: Any, path: tuple[str, ...]) -> Iterator[tup
         return
     if path[-1:] == ("wake_at",) and cached is not None and fresh is not None and cached < fresh:
         return  # a periodic look keeps its first deadline
+    if path[:1] + path[-1:] == ("outcomes", "resource_version"):
+        return  # an outcome without writes keeps its Node if nothing that the engine reads has changed
     one, other = _parts(cached), _parts(fresh)
     if one is None or other is None or one.keys() != other.keys():
         yield path, cached, fresh

@@ -1,7 +1,7 @@
 """Bugs to plant in the engine. Each names a history that shows it, and the kind of problem that must be reported."""
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, NamedTuple
 from unittest import mock
 
@@ -17,6 +17,7 @@ from nodewright.engine.health.checks import PASSES
 from nodewright.engine.plan import Engine
 from nodewright.engine.rollout import decisions
 from nodewright.engine.rollout.batch import Batch
+from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.steps import batches
 from nodewright.engine.writes import config_updates, workload_keys
 from nodewright.model.rollback import Rollback
@@ -68,6 +69,13 @@ def _keeps_the_first_predecessors(real, self, snapshot, without=()):
     return vars(self).setdefault(f"turn of {snapshot.cr.name}", real(self, snapshot, without))
 
 
+@contextmanager
+def _barrier_holds_claimed_nodes():
+    """BUD-10 and GUA-6 each prevent this deadlock, so the bug removes both."""
+    with _returns(batches, "claimed_from_here_on", frozenset())(), _returns(Turn, "yields", False)() as replacement:
+        yield replacement
+
+
 PLANTS = {
     "one-node-too-many": Plant(
         "case/new-version-while-all-soak",
@@ -77,9 +85,7 @@ PLANTS = {
     "claims-open-no-domain": Plant(
         "case/racks-one-at-a-time", "GUA-2 domains", _wrapped(room.Room, "take", _opens_no_domain)
     ),
-    "barrier-holds-claimed-nodes": Plant(
-        "case/barrier-arrives", "GUA-6 stranded", _returns(batches, "claimed_from_here_on", frozenset())
-    ),
+    "barrier-holds-claimed-nodes": Plant("case/barrier-arrives", "GUA-6 stranded", _barrier_holds_claimed_nodes),
     "window-ignored": Plant(
         "case/superseded-between-windows", "GUA-2 window", _returns(windows, "is_disruptive", False)
     ),

@@ -2,7 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems, Start, names
-from tests.simulation.combined.judge.record import NEVER, Host, Record, Rollout, Run, Spec, ceiling
+from tests.simulation.combined.judge.record import NEVER, Host, Record, Rollout, Run, Spec, ceiling, seconds
 
 HOOK_INTERVAL = 30.0
 """The operator may rely on a hook's response for this long."""
@@ -43,7 +43,8 @@ class Admission(Check):
 
     def _busy(self, start: Start) -> Problems:
         workloads, since = start.rollout.spec.get("workloads", {}), start.host.obstacles.get("busy")
-        if workloads.get("busyNodes") == "Defer" and "cordonAfter" not in workloads and self.record.known(since):
+        defers = workloads.get("busyNodes") == "Defer" and seconds(workloads["cordonAfter"]) > self.record.now
+        if defers and self.record.known(since):
             yield f"GUA-2 busy: {start}, which is busy and should be deferred"
 
     def _unavailable(self, start: Start, budget: Spec, others: list[Host]) -> Problems:
@@ -82,7 +83,7 @@ class Admission(Check):
     def evicted(self, host: Host, pod: str) -> Problems:
         if not host.cordoned and self.record.known(host.serving_changed_at):
             yield f"GUA-2 no-cordon: {pod} is evicted from {host.name}, which is schedulable"
-        if pod.startswith("training") and self.record.known(host.obstacles.get("busy")):
+        if pod.startswith("training") and self.record.sees(host.obstacles.get("busy", NEVER)):
             yield f"GUA-2 protected: {pod} is evicted"
 
     def rebooted(self, host: Host) -> Problems:
