@@ -33,6 +33,7 @@ from nodewright.model.snapshot import CR
 from nodewright.model.wait import wait_of
 from nodewright.operator.caches.informers import BY_CR_AND_NODE, Stores, by_cr, by_cr_and_node, by_meta_label, by_node
 from nodewright.operator.caches.snapshots import Catalog
+from nodewright.operator.reconcile.bystanders import bystanders
 
 UNHURRIED_SECONDS: Final = 3.0
 """The delay of a reconcile after a change that only shows progress."""
@@ -197,7 +198,11 @@ def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
     known = {cr.name: cr for cr in crs if recorders is not None and cr.name in recorders}
     if recorders is None or len(known) < len(recorders):
         seen = (node for node in (change.old, change.new) if node is not None)
-        return sorted({name for node in seen for name in concerned_by_node(node, crs)})
+        concerned = {name for node in seen for name in concerned_by_node(node, crs)}
+        has_barrier = any(cr.spec is not None and cr.spec.sequencing is Sequencing.ALL for cr in crs)
+        if change.old is not None and change.new is not None and not has_barrier:
+            concerned -= bystanders(change.old, change.new, crs)
+        return sorted(concerned)
     return sorted({*known, *(name for cr in known.values() for name in _freed_or_held(cr, change, crs))})
 
 

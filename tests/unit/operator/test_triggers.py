@@ -474,3 +474,20 @@ async def test_the_start_of_a_later_attempt_is_urgent(bench: Bench, failed: int)
     bench.api.put(api_resources.POD, {"metadata": meta, "status": status})
     bench.stores.pods.observe(bench.api.raw(api_resources.POD, "p1"))
     assert (min(asked) == 0.0) is bool(failed)
+
+
+@pytest.mark.parametrize(
+    ("changed", "others"),
+    [
+        ({"spec": {"unschedulable": True}}, []),
+        ({"status": {"nodeInfo": {"bootID": "new"}}}, []),
+        ({"spec": {"taints": [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]}}, []),
+        ({"spec": {"taints": [{"key": "broken", "effect": "NoSchedule"}]}}, ["a", "d"]),
+    ],
+)
+def test_an_interrupt_wakes_neither_complete_nodewrights_nor_those_behind_it(changed, others) -> None:
+    """LIF-3."""
+    statuses = {"a": "complete", "b": "waiting", "c": "in_progress", "d": "waiting", "e": "blocked"}
+    meta = {"name": "n1", "annotations": {keys.status_key(name): status for name, status in statuses.items()}}
+    change = Change(old=node(metadata=meta), new=node(metadata=meta, **changed))
+    assert triggers.concerned_by_change(change, [cr(name) for name in statuses]) == sorted(["b", "c", "e", *others])

@@ -1,0 +1,61 @@
+"""Finds the NodeWrights that another NodeWright's cordon and reboot do not concern (LIF-3).
+
+Without this, each of these changes reconciles every NodeWright on the node, and the work grows quadratically.
+"""
+
+from collections.abc import Collection, Hashable
+from typing import Final
+
+from nodewright.api import keys
+from nodewright.api.status import Status
+from nodewright.engine.rollout.predecessors import is_deleting, is_held, sort_key
+from nodewright.model.objects import Node
+from nodewright.model.pick import pick_of
+from nodewright.model.snapshot import CR
+
+_OF_AN_INTERRUPT: Final = frozenset(
+    f"node.kubernetes.io/{each}" for each in ("unschedulable", "not-ready", "unreachable")
+)
+
+
+def bystanders(old: Node, new: Node, crs: Collection[CR]) -> set[str]:
+    """Return the NodeWrights that are complete on the node, or wait behind one that is in progress there.
+
+    The result is empty unless only the cordon, readiness, boot ID or the records of NodeWrights changed.
+    """
+    if len(crs) < 2 or _lasting(old) != _lasting(new):
+        return set()
+    before, after = old.metadata.annotations, new.metadata.annotations
+    changed = {key.partition("_")[2] for key, _ in before.items() ^ after.items()}
+    working = [sort_key(cr) for cr in crs if _status(cr, new) == Status.IN_PROGRESS and not is_held(cr)]
+    return {
+        cr.name
+        for cr in crs
+        if cr.name not in changed and _is_idle(cr, new)
+        if _status(cr, new) == Status.COMPLETE
+        or (_status(cr, new) == Status.WAITING and working and min(working) < sort_key(cr))
+    }
+
+
+def _status(cr: CR, node: Node) -> str | None:
+    return node.metadata.annotations.get(keys.status_key(cr.name))
+
+
+def _is_idle(cr: CR, node: Node) -> bool:
+    """Whether the NodeWright has no work on the node, and follows neither its boots nor other NodeWrights there."""
+    spec, pick = cr.spec, pick_of(cr.name, node)
+    if spec is None or is_deleting(cr) or spec.runtime_required or cr.published.get("nodeBootIds"):
+        return False
+    return (pick is None or (pick.over and not pick.unconfirmed)) and not any(
+        each.drift_detection for each in spec.packages.values()
+    )
+
+
+def _lasting(node: Node) -> Hashable:
+    meta = node.metadata
+    labels = frozenset(item for item in meta.labels.items() if not item[0].startswith(keys.PER_CR_PREFIXES))
+    shared = frozenset(
+        item for item in keys.own(meta.annotations).items() if not item[0].startswith(keys.PER_CR_PREFIXES)
+    )
+    taints = frozenset(each for each in node.spec.taints if each.key not in _OF_AN_INTERRUPT)
+    return meta.uid, meta.deletion_timestamp, labels, shared, taints
