@@ -8,11 +8,12 @@ from dataclasses import replace
 from typing import Any
 
 from nodewright.api import keys
+from nodewright.api.inspection import DriftMode, InterruptPolicy
 from nodewright.api.nodewright import NodeWrightSpec, Package, parse_nodewright_spec
 from nodewright.api.shape import Fault, entry
 from nodewright.api.validation import validate_nodewright
 from nodewright.model.revisions import Packages, Revision, packages_of
-from nodewright.model.rollback import Rollback, is_lower, request_of
+from nodewright.model.rollback import Request, Rollback, is_lower, request_of
 from nodewright.model.snapshot import CR
 
 
@@ -32,7 +33,9 @@ def with_rollback(cr: CR, revisions: Iterable[Revision]) -> CR:
         return _held(cr, f"asks for revision {request.target}, which {problem}")
     earlier = target.packages()
     is_whole = all(written.get(name) == earlier.get(name) for name in {*written, *earlier} - request.packages.keys())
-    spec = _parsed(cr.spec, _substituted(written, earlier, request.packages), is_whole=is_whole)
+    packages = _substituted(written, earlier, request)
+    waived = {"approve_after"} if any(map(_repairs, packages.values())) else {"approve_after", "soak"}  # RBK-5
+    spec = _parsed(cr.spec, packages, waived if is_whole else set())
     if isinstance(spec, list):
         return _held(cr, f"asks for revision {request.target}, which gives an invalid spec ({spec[0]})")
     withdrawn = {name: each for name, each in cr.spec.packages.items() if name in request.packages}
@@ -42,7 +45,8 @@ def with_rollback(cr: CR, revisions: Iterable[Revision]) -> CR:
         if each.uninstall.enabled and is_lower(spec.packages[name].version, each.version)
     }
     rollback = Rollback(request, cr.spec, is_whole, downgrades, tuple(_limits(withdrawn, spec.packages, downgrades)))
-    return replace(cr, spec=_with_config_interrupts(spec, withdrawn), faults=(), rollback=rollback)
+    spec = spec if request.ended else _with_config_interrupts(spec, withdrawn)
+    return replace(cr, spec=spec, faults=(), rollback=rollback)
 
 
 def _held(cr: CR, problem: str) -> CR:
@@ -54,9 +58,10 @@ def _held(cr: CR, problem: str) -> CR:
     return replace(cr, spec=None, faults=(fault,), legible=cr.spec)
 
 
-def _substituted(written: Packages, earlier: Packages, names: Collection[str]) -> Packages:
+def _substituted(written: Packages, earlier: Packages, request: Request) -> Packages:
+    names, undone = request.packages, {} if request.ended else written
     packages = {name: each for name, each in written.items() if name not in names}
-    packages |= {name: _with_interrupt(earlier[name], written.get(name, {})) for name in names if name in earlier}
+    packages |= {name: _with_interrupt(earlier[name], undone.get(name, {})) for name in names if name in earlier}
     leaving = {
         name: each
         for name, each in written.items()
@@ -66,15 +71,26 @@ def _substituted(written: Packages, earlier: Packages, names: Collection[str]) -
     for name, each in leaving.items():
         needs = {other: versions[other] for other in each.get("dependsOn", ()) if other in versions}
         packages[name] = {**each, "dependsOn": needs, "uninstall": {"enabled": True, "apply": True}}
+    for name, each in packages.items():
+        # A repair must not share the rollback's waivers, or overwrite a fix for which the user turned repairs off.
+        if _repairs(each) and not (request.ended and _repairs(written.get(name, {}))):
+            packages[name] = {**each, "driftDetection": {**each["driftDetection"], "mode": DriftMode.REPORT.value}}
     return dict(sorted(packages.items()))
+
+
+def _repairs(package: Mapping[str, Any]) -> bool:
+    return bool(package.get("driftDetection", {}).get("mode") == DriftMode.REPAIR)
 
 
 def _with_interrupt(target: Mapping[str, Any], withdrawn: Mapping[str, Any]) -> Mapping[str, Any]:
     """Undoing a change needs the interrupt that made it live, even if the target has none or a weaker one."""
     theirs, own = withdrawn.get("interrupt"), target.get("interrupt")
     runs_again = any(target.get(key) != withdrawn.get(key) for key in ("version", "host"))
-    is_needed = runs_again and theirs is not None and (own is None or theirs["type"] == "reboot")
-    return {**target, "interrupt": theirs} if is_needed else target
+    if not runs_again or theirs is None:
+        return target
+    if withdrawn.get("interruptPolicy") != InterruptPolicy.IF_NEEDED:
+        target = {key: value for key, value in target.items() if key != "interruptPolicy"}
+    return {**target, "interrupt": theirs} if own is None or theirs["type"] == "reboot" else target
 
 
 def _with_config_interrupts(spec: NodeWrightSpec, withdrawn: Mapping[str, Package]) -> NodeWrightSpec:
@@ -87,8 +103,7 @@ def _with_config_interrupts(spec: NodeWrightSpec, withdrawn: Mapping[str, Packag
     return spec.model_copy(update={"packages": packages})
 
 
-def _parsed(written: NodeWrightSpec, packages: Packages, *, is_whole: bool) -> NodeWrightSpec | list[Fault]:
-    waived = {"soak", "approve_after"} if is_whole else set()  # RBK-5
+def _parsed(written: NodeWrightSpec, packages: Packages, waived: set[str]) -> NodeWrightSpec | list[Fault]:
     health = written.health and written.health.model_dump(by_alias=True, exclude_defaults=True, exclude=waived)
     parts = parse_nodewright_spec({"packages": packages, "health": health})
     if isinstance(parts, list):

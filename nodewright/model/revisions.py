@@ -67,6 +67,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """It has been rolled back in this turn, so a halt starts no further rollback (RBK-7)."""
     events: tuple[Occurrence, ...] = ()
     truncated: bool = False
+    completed: bool = False
+    """It has been complete on the nodes in this turn, even if it ran nowhere."""
 
 
 class _Data(msgspec.Struct, rename="camel"):

@@ -30,6 +30,8 @@ class Request(msgspec.Struct, frozen=True, omit_defaults=True, rename={"source":
     user: str = ""
     halt: str = ""
     """The failure that started an automatic rollback."""
+    ended: bool = False
+    """Set by the operator once every changed node has the target. Later work, such as a repair, is ordinary."""
 
     @staticmethod
     def of(source: int, written: Packages, target: Revision, *, time: str, user: str, halt: str = "") -> "Request":

@@ -3,18 +3,20 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
+from msgspec import structs
+
 from nodewright.api import keys
 from nodewright.api.health import OnHalt
 from nodewright.engine.health.failures import has_failed_at
 from nodewright.engine.history import records
 from nodewright.engine.status.conditions import condition_of
 from nodewright.engine.status.pass_result import PassResult
+from nodewright.engine.status.rollback import is_settled
 from nodewright.model.health_record import HealthRecord
 from nodewright.model.history_plan import HistoryPlan
 from nodewright.model.outcome import Mode
 from nodewright.model.revisions import KEPT, Record, Revision, last_good, owned_by, packages_of
 from nodewright.model.rollback import OPERATOR, Request, annotations_for, request_of
-from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
 from nodewright.workloads.revisions import packages_digest, revision_body
 
@@ -22,13 +24,13 @@ from nodewright.workloads.revisions import packages_digest, revision_body
 def plan_history(result: PassResult, stored: Iterable[Revision] | None, health: HealthRecord | None) -> HistoryPlan:
     """Return the writes. `stored` is None if ControllerRevisions cannot be listed."""
     cr, written = result.cr, result.scope.written
-    plan = HistoryPlan(annotations=_without_edited(cr))
+    plan = HistoryPlan(annotations=_request_changes(result))
     if stored is None:
         return plan
     revisions, digest = owned_by(cr.meta, stored), packages_digest(written)
     current = next((each for each in revisions if each.digest == digest), None)
     record = records.of_current(result, health, current, revisions)
-    wanted = ((each, record if each is current else records.of_earlier(result, each)) for each in revisions)
+    wanted = ((each, record if each is current else records.of_earlier(result, each, revisions)) for each in revisions)
     plan = replace(plan, updates=tuple((each, its) for each, its in wanted if its != each.record))
     if current is None:
         number = max((each.revision for each in revisions), default=0) + 1
@@ -43,18 +45,21 @@ def plan_history(result: PassResult, stored: Iterable[Revision] | None, health: 
     return replace(plan, deletes=tuple(spare[: max(0, len(revisions) - KEPT)]))
 
 
-def _without_edited(cr: CR) -> dict[str, str | None]:
-    """Remove the edited packages from the request, so that applying them again later is a new rollout."""
+def _request_changes(result: PassResult) -> dict[str, str | None]:
+    """Mark the rollback's end. Remove edited packages, so that applying them again later is a new rollout."""
+    cr = result.cr
     left = None if cr.rollback is None else cr.rollback.request
+    if left and not left.ended and is_settled(result):
+        left = structs.replace(left, ended=all(node.complete or not node.begun for node in result.facts.values()))
     return {} if request_of(cr.meta) == left else {keys.ROLLBACK: left.dump() if left else None}
 
 
 def _rolls_back(result: PassResult, health: HealthRecord | None, record: Record) -> bool:
-    """Whether a halt starts a rollback now. One late failure never takes a good revision off the whole fleet."""
+    """Whether a halt starts a rollback now. One late failure never takes a completed revision off the whole fleet."""
     settings = result.scope.spec.health
     if health is None or settings is None or settings.on_halt is not OnHalt.ROLLBACK or result.mode is not Mode.RUN:
         return False
-    if not record.halted or record.good or record.withdrawn or result.scope.rolls_back:
+    if not record.halted or record.good or record.completed or record.withdrawn or result.scope.rolls_back:
         return False
     if condition_of(result.cr.published, "RolloutStopped").get("status") != "True":
         return False  # the halt is announced first

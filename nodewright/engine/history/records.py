@@ -13,7 +13,7 @@ from nodewright.engine.writes.history_patch import failure_of
 from nodewright.model.authors import Author, field_manager, stated_author
 from nodewright.model.health_record import HealthRecord, number_for
 from nodewright.model.node_history import changes_of
-from nodewright.model.revisions import Action, Occurrence, Outcome, Record, Revision
+from nodewright.model.revisions import Action, Occurrence, Outcome, Record, Revision, last_good, packages_of
 from nodewright.model.rollback import OPERATOR, count_of
 from nodewright.model.texts import shorten
 from nodewright.model.times import rfc3339
@@ -36,14 +36,18 @@ def of_current(
     for event in (*_approvals(result, health), *_accepts(result, health), *_rollbacks(result, record)):
         if event.key not in known:
             record = _with(record, event)
-    return _with_outcome(result, replace(record, halted=bool(halt)))
+    return _with_outcome(result, replace(record, halted=bool(halt)), revisions)
 
 
-def of_earlier(result: PassResult, revision: Revision) -> Record:
+def of_earlier(result: PassResult, revision: Revision, revisions: Sequence[Revision]) -> Record:
     """Return the record of a revision that the spec no longer has."""
     record, rollback = revision.record, result.cr.rollback
     if rollback is not None and rollback.request.source == revision.revision:
         record = replace(record, good=False, outcome=Outcome.ROLLED_BACK)
+    if rollback and any(
+        each.digest == rollback.request.digest and each.record.turn < record.turn for each in revisions
+    ):
+        record = replace(record, good=False)  # the user chose to go back past it
     if record.ended:
         return record
     outcome = Outcome.SUPERSEDED if record.outcome is Outcome.IN_PROGRESS else record.outcome
@@ -77,7 +81,7 @@ def _applied(result: PassResult, before: Record, *, turn: int) -> Record:
     return _with(record, Occurrence(now, Action.REAPPLIED, earlier, manager)) if before.turn else record
 
 
-def _with_outcome(result: PassResult, record: Record) -> Record:
+def _with_outcome(result: PassResult, record: Record, revisions: Sequence[Revision]) -> Record:
     now = rfc3339(result.now)
     if result.cr.rollback is not None:
         ended = record.ended if record.outcome is Outcome.ROLLED_BACK else ""
@@ -94,7 +98,15 @@ def _with_outcome(result: PassResult, record: Record) -> Record:
         node.complete and ((is_adopted and node.entries) or has_run(result, node)) for node in result.facts.values()
     )
     ended = record.ended if record.outcome is Outcome.COMPLETE else now
-    return replace(record, outcome=Outcome.COMPLETE, ended=ended, good=record.good or ran)
+    good = record.good or ran or (record.outcome is not Outcome.COMPLETE and _only_removes(result, revisions))
+    completed = record.completed or any(node.complete for node in result.facts.values())
+    return replace(record, outcome=Outcome.COMPLETE, ended=ended, good=good, completed=completed)
+
+
+def _only_removes(result: PassResult, revisions: Sequence[Revision]) -> bool:
+    """Whether every package has run as part of the last good revision. A rollback must not bring the others back."""
+    good = last_good(list(revisions), other_than=result.scope.digest)
+    return good is not None and packages_of(result.scope.written).items() <= good.packages().items()
 
 
 def _with(record: Record, event: Occurrence) -> Record:

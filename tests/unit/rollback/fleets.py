@@ -27,9 +27,9 @@ def configured(text, key="a.conf"):
 
 
 class Fleet(Guarded):
-    def __init__(self, names="abc"):
-        self.revisions, self.bodies = {}, []
-        super().__init__(names)
+    def __init__(self, *names):
+        self.revisions, self.created = {}, []
+        super().__init__(names or "abc")
 
     def snapshot(self, cr=CR_NAME):
         crs = {name: with_rollback(each, self.revisions.values()) for name, each in self.crs.items()}
@@ -53,7 +53,7 @@ class Fleet(Guarded):
         super()._carry_out(cr, plan)
 
     def create_job(self, body):
-        self.bodies.append(body)
+        self.created.append(body)
         return super().create_job(body)
 
     def _set(self, annotations):
@@ -71,10 +71,10 @@ class Fleet(Guarded):
     def stages(self):
         return [job for job, _ in self.started]
 
-    def rollback(self):
+    def rollback(self, to=None):
         """Request a rollback, forget what ran before it, and run all that needs no time."""
         cr, stored = self.crs[CR_NAME], list(self.stored().values())
-        target = last_good(stored, other_than=packages_digest(cr.spec))
+        target = self.stored()[to] if to else last_good(stored, other_than=packages_digest(cr.spec))
         request = Request.of(stored[-1].revision, packages_of(cr.spec), target, time=self.stamp(), user="admin")
         self._set(annotations_for(cr.meta, request))
         self.started.clear()
@@ -111,7 +111,7 @@ class Fleet(Guarded):
 
 
 def installed(pkg=DRAINS, names="abc"):
-    world = Fleet(names)
+    world = Fleet(*names)
     world.plain(pkg=pkg)
     return world
 

@@ -64,3 +64,25 @@ def test_large_packages_and_a_damaged_history_stop_no_rollout():
     world.run()
     assert (world.says("Ready"), len(world.changes("a"))) == ("NodesConverged", 1)
     assert "too large" in world.stored()[2].problem
+
+
+def test_a_revision_that_a_rollback_passes_over_is_no_longer_good():
+    """RBK-1."""
+    world = installed(names="a")
+    world.plain("2.0.0")
+    world.plain("3.0.0")
+    world.rollback(to=1)
+    assert world.good() == [1]
+
+
+def test_a_rollback_brings_no_package_back_that_an_earlier_edit_removed():
+    """RBK-1, RBK-4."""
+    world = installed(names="a")
+    world.cr(packages={"driver": package("2.0.0", **DRAINS), "old": package(**DRAINS)})
+    world.run()
+    world.plain("2.0.0")
+    world.add_node("b")
+    world.run()
+    world.halt("3.0.0")
+    world.rollback()
+    assert (world.good(), set(world.ran()), world.statuses()["b"]) == ([1, 2, 3], {"a"}, "complete")

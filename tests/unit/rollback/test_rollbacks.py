@@ -52,7 +52,7 @@ def test_each_start_and_end_gets_its_own_resource_id():
         world.rollback()
         world.order(rollback=None)
         world.run()
-    ids = re.findall(r"-(\d+)_driver_", str(world.bodies))
+    ids = re.findall(r"-(\d+)_driver_", str(world.created))
     assert (list(dict.fromkeys(ids)), sorted(ids)) == (list("123456"), ids)
 
 
@@ -83,7 +83,7 @@ def test_an_uninstall_gets_the_withdrawn_files_and_env_and_holds_the_revert():
     bad = REMOVABLE | configured("x", "new.conf") | {"env": [{"name": "ONLY_NEW", "value": "1"}]}
     world.plain("2.0.0", pkg=bad)
     world.hang("c", "uninstall", "2.0.0").rollback()
-    assert all(each in str(world.bodies[-1]) for each in ("new.conf", "ONLY_NEW"))
+    assert all(each in str(world.created[-1]) for each in ("new.conf", "ONLY_NEW"))
     assert "until the rollback has uninstalled it on c" in admission(world, driver=package(**REMOVABLE))
     world.release()
     assert "roll out again" in admission(world, driver=package("2.0.0", stageTimeout="5m", **bad))
