@@ -349,7 +349,9 @@ class Life(History):
         world, spec = self.world, self.spec(cr)
         for name, node in world.nodes.items():
             left = {k for k in node.metadata.annotations if k.endswith(f"_{cr}") and k.startswith(keys.PREFIX)}
-            extra = left - {keys.PREFIX + f"{word}_{cr}" for word in ("nodeState", "status", "version", "pick")}
+            extra = left - {
+                keys.PREFIX + f"{word}_{cr}" for word in ("nodeState", "status", "version", "pick", "history")
+            }
             assert not extra, (name, extra)
             assert GATE not in node.spec.taints or not spec.runtime_required, name
             for entry in world.state(name, cr).values():
