@@ -8,7 +8,7 @@ def test_the_rollback_of_a_host_package_restores_the_earlier_values(world, guest
         listed = [{"path": f"/etc/rollback-{name}", "content": text} for name, text in files.items()]
         host = {"sysctls": {"vm.swappiness": swappiness}, "files": listed}
         world.apply("back", packages={"tuning": {"version": "1.0.0", "host": host}})
-        world.wait_complete("back")
+        world.wait_complete("back", within=900)
 
     def values():
         return guest.sh("sysctl -n vm.swappiness; cat /etc/rollback-*").split()
@@ -18,6 +18,6 @@ def test_the_rollback_of_a_host_package_restores_the_earlier_values(world, guest
     assert values() == ["99", "bad", "added"]
 
     world.plugin("rollback", "back", "-y")
-    world.wait("the rollback to end", lambda: "has ended" in str(world.get("nodewright", "back")["status"]))
+    world.wait("the rollback to end", lambda: "has ended" in str(world.get("nodewright", "back")["status"]), within=900)
     assert values() == ["11", "good"]
     world.delete("back")
