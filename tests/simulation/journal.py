@@ -5,6 +5,7 @@ The picture and the moments are those of the fault tests, so that their claims h
 """
 
 import hashlib
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
@@ -100,8 +101,8 @@ class Journal:
         if kind == "Lease" and not key.startswith("nodewright/"):
             return
         new = None if verb == "delete" else self._decoders[shelf].decode(stored.json)
-        if kind in ("Job", "Pod") and b'"nodewright.nvidia.com/stage":"pull"' in stored.json:
-            return  # a pull is no work on a node (WRK-2)
+        if kind in ("Job", "Pod") and re.search(rb'/stage":"(pull|inspect)"', stored.json):
+            return  # these are no work on a node (WRK-2, INS-2)
         moment = Write(stored.version, time, kind, name, self.now.of(kind).get(name), new, self.by)
         self.now.apply(moment)
         self._see(moment, self.now)

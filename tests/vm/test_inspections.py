@@ -11,6 +11,7 @@ PACKAGE = {
     "host": {"sysctls": {"vm.swappiness": 1}, "rebootWhenRequired": True},
     "interrupt": {"type": "reboot"},
     "interruptPolicy": "IfNeeded",
+    "resources": {"cpuRequest": "100m", "cpuLimit": "2", "memoryRequest": "64Mi", "memoryLimit": "512Mi"},
 }
 FILES = "find /etc/sysctl.d /var/lib/nodewright /var/lib/skyhook /var/log/skyhook -printf '%p %C@\\n' 2>&1 || true"
 

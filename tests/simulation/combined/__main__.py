@@ -87,7 +87,7 @@ def _expand(pattern: str) -> list[str]:
 
 def _row(name: str) -> str:
     row = name.rpartition("/")[0]
-    return row if name in CELLS and row.partition("/")[2] in MOMENTS else name
+    return row if name in CELLS and row.partition("/")[2] in (*MOMENTS, "inspecting") else name
 
 
 def _play(names: list[str]) -> list[Report]:

@@ -12,19 +12,19 @@ from tests.simulation.world import Report, play
 
 
 def played(scenarios: list[Combined]) -> list[Report]:
-    """Play scenarios that differ only in the event of their single happening, or any one scenario."""
+    """Play scenarios that differ only in the event of their last happening, or any one scenario."""
     reports: list[Report] = []
     to_parent: BinaryIO | None = None
 
     class Branching(CombinedWorld):
         def choose(self, happening: Spec) -> Spec:
             nonlocal to_parent
-            for other in scenarios[:-1]:
+            for other in scenarios[:-1] if happening is scenarios[-1].happenings[-1] else ():
                 reading, writing = os.pipe()
                 if (child := os.fork()) == 0:
                     asyncio._set_running_loop(self.loop)  # asyncio forgets it in a child
                     to_parent = os.fdopen(writing, "wb")
-                    return other.happenings[0]
+                    return other.happenings[-1]
                 os.close(writing)
                 with os.fdopen(reading, "rb") as from_child:
                     reports.append(pickle.load(from_child))

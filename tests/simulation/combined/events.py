@@ -16,7 +16,7 @@ from controller_runtime.testing.workload_pods import disruption_budget, owned_po
 from nodewright.cli.failure import CommandFailed
 from tests.faults.reading import KEY
 from tests.simulation.combined.judge.record import Host
-from tests.simulation.combined.scenario import MAIN, Spec, freeze, health, kernel, package
+from tests.simulation.combined.scenario import MAIN, Spec, declaration, freeze, health, kernel, package
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld as World
@@ -38,6 +38,14 @@ def _driver(**fields: object) -> Spec:
     return {"packages": {"driver": fields}}
 
 
+def _is_declared(spec: Spec) -> bool:
+    return "host" in spec["packages"].get("driver", ())
+
+
+def _configured(spec: Spec, config: str) -> Spec:
+    return _driver(host=declaration(config)) if _is_declared(spec) else _driver(configMap={"driver.conf": config})
+
+
 def _without(host: Host) -> Spec:
     return {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "NotIn", "values": [host.name]}]}
 
@@ -49,7 +57,7 @@ def next_version(spec: Spec) -> Spec:
 
 EDITS: dict[str, Callable[[Spec, Host], Spec]] = {
     "version": lambda spec, _: next_version(spec),
-    "config": lambda _, host: _driver(configMap={"driver.conf": f"c{host.name[1:]}"}),
+    "config": lambda spec, host: _configured(spec, f"c{host.name[1:]}"),
     "image": lambda *_: _driver(image="registry.example/rebuilt"),
     "env": lambda *_: _driver(env=[{"name": "LEVEL", "value": "2"}]),
     "uninstall": lambda *_: _driver(uninstall={"enabled": True, "apply": True}),
@@ -261,6 +269,15 @@ async def scale_up(world: "World", host: Host, seconds: float) -> None:
     await world.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
     world.disturb(world.record.hosts[name])
     world.machines.furnish(world.record.hosts[name])
+
+
+async def _drift(item: str, world: "World", host: Host, seconds: float) -> None:
+    if _is_declared(world.scenario.crs[MAIN]):
+        host.drift.add(item)
+
+
+DRIFTS = {f"drift-{item}": partial(_drift, item) for item in ("file", "sysctl")}
+EVENTS |= DRIFTS
 
 
 # --- workloads and hooks

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 
 from tests.simulation import scenario as faults
-from tests.simulation.combined.events import EVENTS, LONG
+from tests.simulation.combined.events import DRIFTS, EVENTS, LONG
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.scenario import (
     BEGIN,
@@ -15,6 +15,7 @@ from tests.simulation.combined.scenario import (
     MAIN,
     Combined,
     Spec,
+    declared,
     driver,
     freeze,
     health,
@@ -176,12 +177,25 @@ def _events(rnd: Random, scenario: Combined) -> None:
     moments += ["pulling"] * spec["prePullImages"] + ["failed"] * 3 * bool(scenario.harm)
     moments += ["approval"] * ("approveAfter" in spec.get("health", {}))
     # Ranking each event by a number of its own keeps most seeds as they are when an event is added.
-    names = sorted(HARMLESS if scenario.unattended else EVENTS, key=lambda it: Random(f"{it} {scenario.seed}").random())
+    names = sorted(
+        HARMLESS if scenario.unattended else EVENTS.keys() - DRIFTS,
+        key=lambda it: Random(f"{it} {scenario.seed}").random(),
+    )
     for name in names[: rnd.choice([0, 1, 2, 2, 3, 4])]:
         when = {"moment": rnd.choice(moments)} if rnd.random() < 0.7 else {}
         node = {"node": rnd.choice(scenario.nodes)} if rnd.random() < 0.3 else {}
         at = round(rnd.uniform(0.1, 9 if when else 150), 2)
         scenario.happenings.append({**when, "at": at, "do": name, **node, "seconds": rnd.choice([15, 100, 400, LONG])})
+
+
+def _inspections(rnd: Random, scenario: Combined) -> None:
+    if rnd.random() > 0.2:
+        return
+    for packages in filter(None, (scenario.installed, scenario.crs[MAIN]["packages"])):
+        packages["driver"] = declared(packages["driver"])
+    for node in rnd.sample(scenario.nodes, rnd.randint(1, 3)):
+        drift = {"at": round(rnd.uniform(0.1, 300), 2), "do": rnd.choice(list(DRIFTS)), "node": node}
+        scenario.happenings.insert(rnd.randint(0, len(scenario.happenings)), drift)
 
 
 def _operator_faults(rnd: Random, scenario: Combined) -> Combined | None:
@@ -204,6 +218,6 @@ def _rollbacks(rnd: Random, scenario: Combined) -> None:
 
 FEATURES = (
     _packages, _other_nodewrights, _budgets, _maintenance, _windows, _pacing, _health, _hooks, _workloads, _fleet,
-    _harm, _events, _operator_faults, _rollbacks,
+    _harm, _events, _operator_faults, _rollbacks, _inspections,
 )  # fmt: skip
 """Each adds to the scenario, or returns a changed copy."""

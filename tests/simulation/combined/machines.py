@@ -137,8 +137,8 @@ class Machines(Ledger):
         host = self._record.hosts[entry.node]
         if entry.event is Event.REBOOT:
             self._went_down(host)
-        elif entry.stage == "pull":
-            self._world.reach("pulling", host)
+        elif entry.stage in ("pull", "inspect"):
+            self._world.reach(f"{entry.stage}ing", host)
         elif entry.stage and entry.event is Event.START and entry.pod_uid not in host.running:
             self._began(host, entry)
         elif entry.event is Event.END and entry.pod_uid in host.running:
@@ -159,7 +159,7 @@ class Machines(Ledger):
             before, host.installed[key] = host.installed.get(key), None
             interrupt = rollout and rollout.spec["packages"].get(run.package, {}).get("interrupt")
             is_same = run.stage == "config" and (before is None or before == content)
-            if interrupt and not is_same:
+            if interrupt and not is_same and not self._world.host_agents.assignment(entry.job).get("undrained"):
                 host.pending[key] = interrupt["type"]
                 (host.unfinished.discard if run.stage == "uninstall" else host.unfinished.add)(key)
         if run.package == "driver":
@@ -170,7 +170,9 @@ class Machines(Ledger):
         host.active_at = self._record.now
         if change is not None:
             change.ran_at = self._record.now
-        if outcome.startswith("failed"):
+        if host in self._world.host_agents.declined and run.package == "driver":
+            self._world.host_agents.declined.remove(host)
+        elif outcome.startswith("failed"):
             self._world.note(f"{host.name} fails {run.stage} of {run.package}")
             host.disturbed_at = self._record.now
             if change is not None:

@@ -66,6 +66,19 @@ def driver(version: str, config: str = "a", *, interrupt: str = "reboot", uninst
     )
 
 
+def declaration(config: str) -> Spec:
+    return {"files": [{"path": "/etc/driver.conf", "content": config}], "sysctls": {"vm.swappiness": 1}}
+
+
+def declared(image: Spec) -> Spec:
+    """A `driver` as a host package, which repairs drift and interrupts only if needed."""
+    return {key: image[key] for key in ("version", "interrupt", "uninstall")} | {
+        "host": declaration(image["configMap"]["driver.conf"]),
+        "interruptPolicy": "IfNeeded",
+        "driftDetection": {"interval": "5m", "mode": "Repair"},
+    }
+
+
 def nodewright(packages: Spec, **fields: Any) -> Spec:
     selectors = {"nodeSelectors": {"matchLabels": POOL}, "podNonInterruptLabels": {"matchLabels": {"app": "training"}}}
     return {**selectors, "priority": 100, "packages": packages, **fields}

@@ -3,13 +3,27 @@
 A cell is named `<manifest>/<moment>/<event>`. Two more rows have no event: in `<manifest>/harm/<effect>` the driver
 is bad, and in `<manifest>/fleet/<trait>` it is good and the first two nodes are unusual.
 In `rolling-back`, a bad driver is being uninstalled by a rollback: a manual one if plain, an automatic one if guarded.
+
+Three more manifests are `guarded` with a host package and `IfNeeded`. In `needed` the new driver needs its reboot, and
+in `live` it does not. In `repair` the driver stays, and every node has drifted.
 """
 
 from dataclasses import replace
 
-from tests.simulation.combined.events import EVENTS
+from tests.simulation.combined.events import DRIFTS, EVENTS
 from tests.simulation.combined.machines import HARMS, TRAITS
-from tests.simulation.combined.scenario import CHECKS, HOOKS, MAIN, Combined, driver, health, hooks, nodewright, windows
+from tests.simulation.combined.scenario import (
+    CHECKS,
+    HOOKS,
+    MAIN,
+    Combined,
+    declared,
+    driver,
+    health,
+    hooks,
+    nodewright,
+    windows,
+)
 
 MOMENTS = (
     "waiting", "pulling", "draining", "apply", "upgrade", "config", "interrupt", "rebooting", "post-interrupt",
@@ -34,7 +48,7 @@ CELLS = [
     for manifest in ("plain", "guarded")
     for moment in MOMENTS
     for event in EVENTS
-    if manifest == "guarded" or _NEED_GUARDS.isdisjoint((moment, event))
+    if event not in DRIFTS and (manifest == "guarded" or _NEED_GUARDS.isdisjoint((moment, event)))
 ]
 CELLS += [
     f"{manifest}/{row}/{each}"
@@ -42,11 +56,19 @@ CELLS += [
     for row, columns in (("harm", HARMS), ("fleet", TRAITS))
     for each in columns
 ]
+_DECLARED = {
+    "needed": (driver("2.0.0", "b"), ("inspecting", "draining", "config", "rebooting")),
+    "live": (driver("2.0.0"), ("inspecting", "upgrade", "config")),
+    "repair": (driver("1.0.0"), ("inspecting", "waiting", "draining", "config", "rebooting", "soaking")),
+}
+CELLS += [f"{name}/{at}/{event}" for name, (_, moments) in _DECLARED.items() for at in moments for event in EVENTS]
 
 
 def cell(name: str) -> Combined:
     """Three nodes get a new driver one at a time, and the event happens two seconds into the first one's moment."""
     manifest, moment, event = name.split("/")
+    if manifest in _DECLARED:
+        return _declared(manifest, cell(f"guarded/{moment}/{event}"))
     is_guarded, wanted = manifest == "guarded", driver("2.0.0")
     if moment.startswith("uninstall"):
         wanted = driver("1.0.0") | {"uninstall": {"enabled": True, "apply": True}}
@@ -73,3 +95,13 @@ def cell(name: str) -> Combined:
     if moment == "fleet":
         return replace(scenario, traits={"n0": [event], "n1": [event]}, happenings=[], unattended=True)
     return scenario
+
+
+def _declared(manifest: str, scenario: Combined) -> Combined:
+    drifts = [{"at": 0, "do": "drift-file", "node": node} for node in scenario.nodes if manifest == "repair"]
+    return replace(
+        scenario,
+        installed={"driver": declared(driver("1.0.0"))},
+        crs={MAIN: scenario.crs[MAIN] | {"packages": {"driver": declared(_DECLARED[manifest][0])}}},
+        happenings=[*drifts, *scenario.happenings],
+    )

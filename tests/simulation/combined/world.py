@@ -18,16 +18,18 @@ from controller_runtime.testing.kubelets import Kubelets, Timing
 from controller_runtime.testing.virtual_time import EPOCH
 from controller_runtime.testing.workload_pods import owned_pods
 from nodewright.api.crd import all_crds
+from nodewright.api.host import DECLARATION_FILE
 from nodewright.operator.caches.api_resources import CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT
 from nodewright.operator.hooks import client as hook_client
 from nodewright.operator.hooks.replies import Response
 from nodewright.simulator.embedded_cluster import PATIENT
 from tests.faults.journal import ClusterState
 from tests.faults.reading import KEY
+from tests.simulation.combined.agents import Agents
 from tests.simulation.combined.events import EVENTS, LONG
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.observer import Observer
-from tests.simulation.combined.judge.record import Host, Record
+from tests.simulation.combined.judge.record import Host, Record, files_of
 from tests.simulation.combined.kubectl import Kubectl
 from tests.simulation.combined.machines import BOOT_SECONDS, Machines, step_seconds
 from tests.simulation.combined.plans import ComparedEngine
@@ -72,6 +74,7 @@ class CombinedWorld(World):
         self.record = Record(self.loop.time, self._config_of, self._stored_packages, deployment_policy={})
         self.observer = Observer(self.record, self.note, self.complain)
         self.machines, self.kubectl, self.user = Machines(self), Kubectl(self), User(self)
+        self.host_agents = Agents(self)
         self.rules = Rules(self.record, self.claims)
         engine = functools.partial(ComparedEngine, complain=self.complain)
         self.outside = {"engine": engine, "events": SILENT, "progress_seconds": 30.0}
@@ -105,6 +108,7 @@ class CombinedWorld(World):
         self.kubelets = Kubelets(
             client(user_agent="kubelet"), ledger=self.machines, timing=_TIMING, heartbeat_seconds=0.0, clock=self.clock
         )
+        self.kubelets.host = self.host_agents.decide
         self.controllers = Controllers(
             client(user_agent="controllers"), clock=self.clock, settings=replace(PATIENT, pod_garbage_seconds=120.0),
             collected=(CONFIG_MAP, NODEWRIGHT), events=False, rng=random.Random(self.scenario.seed),
@@ -168,7 +172,7 @@ class CombinedWorld(World):
                 open_since = record.now
             if not all(each.done() for each in self._events):
                 continue
-            waiting = [each for each in record.rollouts.values() if each.deleting or "Ready" not in each.conditions]
+            waiting = [each for each in record.rollouts.values() if not each.is_done(record.nodes())]
             if not waiting and record.known(self.active_at, after=60):
                 return True
             if record.known(max(self.active_at, open_since), after=STANDSTILL) and not await self.user.help(waiting):
@@ -188,7 +192,8 @@ class CombinedWorld(World):
     async def _silence(self) -> None:
         before = self.storm.writes
         await asyncio.sleep(300)
-        if self.storm.writes > before + len(self.record.hosts):
+        inspects = any("driftDetection" in str(each.spec) for each in self.record.rollouts.values())
+        if self.storm.writes > before + len(self.record.hosts) * (1 + 3 * inspects):
             self.complain(f"silence: {self.storm.writes - before} writes with nothing to do")
 
     async def _happen(self) -> None:
@@ -309,7 +314,8 @@ class CombinedWorld(World):
             self.observer.call("evicted", self.record.hosts[pod.rpartition("-")[2]], pod)
 
     def _config_of(self, cr: str, package: str, version: str) -> dict[str, str]:
-        return self.hand.ask("GET", f"{CONFIGMAPS}/{cr}-{package}-{version}").get("data") or {}
+        data = self.hand.ask("GET", f"{CONFIGMAPS}/{cr}-{package}-{version}").get("data") or {}
+        return files_of(json.loads(data[DECLARATION_FILE])) if DECLARATION_FILE in data else data
 
     def _stored_packages(self, cr: str, number: int) -> Spec:
         stored = self.hand.ask("GET", CONTROLLER_REVISION.path())["items"]

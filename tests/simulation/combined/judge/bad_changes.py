@@ -24,7 +24,7 @@ class BadChanges(Check):
         rollout, host = start.rollout, start.host
         if start.joins and host not in rollout.failed and (failed := self._halted(rollout)):
             yield f"GUA-3 halt: {start} after {failed} failed"
-        is_untouched = host.changes[rollout.name].begun_at is None and not host.rerun
+        is_untouched = host.changes[rollout.name].begun_at is None and not host.rerun and "file" not in host.drift
         if start.disrupts and is_untouched and not rollout.missing(host) and not self._is_spreading(rollout):
             yield f"GUA-3 needless: {start}, which already has what the manifest asks for"
 

@@ -156,7 +156,7 @@ class Observer:
 
 
 def _images(rollout: Rollout) -> dict[str, object]:
-    return {name: (each["image"], each.get("env")) for name, each in rollout.spec["packages"].items()}
+    return {name: (each.get("image"), each.get("env")) for name, each in rollout.spec["packages"].items()}
 
 
 def _summary(rollout: Rollout) -> str:

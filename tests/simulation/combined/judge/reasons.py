@@ -7,7 +7,17 @@ from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, 
 ASKED_FOR = {"ApprovalRequired", "Paused", "Disabled", "Ignored", "Frozen", "BudgetZero"}
 UP_TO_OTHERS = {"Predecessor", "TaintNotTolerable", "DrainBlocked", "NodesBusy", "NonInterruptPodsRunning"}
 """These can end without the user, so `Stalled` is optional."""
-PASSING = {"Due", "NoOperator", "Evaluation", "Cordon", "Running", "HookPending", "PullingImages", "JobTerminating"}
+PASSING = {
+    "Due",
+    "NoOperator",
+    "Evaluation",
+    "Cordon",
+    "Running",
+    "HookPending",
+    "PullingImages",
+    "Inspecting",
+    "JobTerminating",
+}
 """These end within minutes, so they cannot explain a long standstill."""
 
 

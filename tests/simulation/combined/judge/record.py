@@ -36,6 +36,11 @@ def _bare(value: Any) -> Any:
     return {key: kept for key, each in value.items() if (kept := _bare(each))} if isinstance(value, dict) else value
 
 
+def files_of(declaration: Spec) -> dict[str, str]:
+    """The files of a host package, in the form of a `configMap`."""
+    return {each["path"].removeprefix("/etc/"): each["content"] for each in declaration["files"]}
+
+
 class Content(NamedTuple):
     """What a package puts on a host."""
 
@@ -96,6 +101,8 @@ class Host:
     """What is wrong and since when, by the name of the health check that can detect it."""
     obstacles: dict[str, float] = field(default_factory=dict)
     """Since when `busy`, `pdb`, `hook` or `pull` has stood in the way of a change."""
+    drift: set[str] = field(default_factory=set)
+    """What somebody has changed of a host package: its `file` or its `sysctl`."""
     lost_labels: dict[str, str] = field(default_factory=dict)
     is_off: bool = False
     serving_changed_at: float = NEVER
@@ -201,7 +208,7 @@ class Rollout:
         return {
             name: None
             if each.get("uninstall", {}).get("enabled" if self.deleting else "apply")
-            else Content(each["version"], each.get("configMap", {}))
+            else Content(each["version"], files_of(each["host"]) if "host" in each else each.get("configMap", {}))
             for name, each in self.spec["packages"].items()
         }
 
@@ -220,6 +227,12 @@ class Rollout:
             if host.installed.get((self.name, name), "absent") != (content or "absent")
             or (self.name, name) in host.pending.keys() | host.unfinished
         ]
+
+    def is_done(self, hosts: list[Host]) -> bool:
+        """Whether it is Ready, and has repaired all drift or said that it gives up."""
+        repairs = self.wanted.get("driver") and self.conditions.get("Drifted", {}).get("reason") != "RepairFailed"
+        drifted = any(each.drift and each.workable and self.selects(each) for each in hosts)
+        return "Ready" in self.conditions and not self.deleting and not (repairs and drifted)
 
     def ailments(self, host: Host) -> dict[str, float]:
         """The host's ailments that this NodeWright's health checks can detect."""

@@ -1,0 +1,63 @@
+"""What the agent does when `driver` is a host package: it has a file, which needs the interrupt, and a sysctl."""
+
+import json
+from typing import TYPE_CHECKING
+
+from controller_runtime.testing.rules import Kind, Outcome, Step
+from nodewright.agent.declared.contract import VARIABLE
+from nodewright.agent.report import LONGEST_MESSAGE, NEEDS_INTERRUPT, Change, Report
+from tests.simulation.combined.judge.record import Host
+from tests.simulation.combined.scenario import MAIN, Spec
+from tests.simulation.operators import NAMESPACE
+
+if TYPE_CHECKING:
+    from tests.simulation.combined.world import CombinedWorld
+
+_DRIVER = (MAIN, "driver")
+
+
+class Agents:
+    def __init__(self, world: "CombinedWorld") -> None:
+        self._world, self._record = world, world.record
+        self._files: dict[Host, dict[str, str]] = {}
+        self.declined: set[Host] = set()
+        """The hosts whose running stage will ask for the interrupt."""
+
+    def assignment(self, job: str) -> Spec:
+        """What the Job tells the agent about its host package, or {}."""
+        found = self._world.hand.ask("GET", f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{job}")
+        containers = found["spec"]["template"]["spec"]["initContainers"] if "spec" in found else ()
+        values = (it["value"] for each in containers for it in each.get("env", ()) if it["name"] == VARIABLE)
+        return json.loads(next(values, "{}"))
+
+    def decide(self, step: Step) -> Outcome | None:
+        """How a container ends, unless a rule says otherwise."""
+        host, rollout = self._record.hosts[step.node], self._record.rollouts.get(step.cr)
+        if not step.work or step.package != "driver" or rollout is None:
+            return None
+        if step.stage == "uninstall":
+            self._files.pop(host, None)
+        elif step.stage == "inspect" and (wanted := rollout.wanted.get("driver")):
+            changes = [Change(each, interrupt=each != "sysctl") for each in sorted(self._differs(host, wanted.version))]
+            message = Report("differs", changes).encoded(LONGEST_MESSAGE)
+            return Outcome(kind=Kind.FAIL, exit_code=1, message=message, seconds=5.0) if changes else None
+        elif step.stage == "config" and (assignment := self.assignment(step.job)):
+            return self._configure(host, step.version, assignment)
+        return None
+
+    def _differs(self, host: Host, version: str) -> set[str]:
+        is_written = self._files.get(host) == self._record.config_of(*_DRIVER, version)
+        return {*host.drift, *["file"] * (not is_written), *["interrupt"] * (_DRIVER in host.pending)}
+
+    def _configure(self, host: Host, version: str, assignment: Spec) -> Outcome | None:
+        items = self._differs(host, version).difference(assignment["repair_except"] or ())
+        if items - {"sysctl"} and assignment["undrained"]:
+            self._world.note(f"{host.name} needs the interrupt after all")
+            self.declined.add(host)
+            return Outcome(kind=Kind.FAIL, exit_code=NEEDS_INTERRUPT)
+        if "file" in items:
+            self._files[host] = self._record.config_of(*_DRIVER, version)
+            host.pending[_DRIVER] = assignment["interrupt"] or "reboot"
+            host.unfinished.add(_DRIVER)
+        host.drift -= items
+        return None
