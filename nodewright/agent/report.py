@@ -44,6 +44,8 @@ class Change:
     source: bool = False
     """The source of `contentFrom` has changed since the file was written (INS-6)."""
     diff: str = ""
+    live: bool = False
+    """The running system is as declared; only what makes that survive a reboot differs."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,7 @@ class Report:
         while body["message"] and len(_json(body["message"])) > limit // 2:
             body["message"] = body["message"][:-20]
         room = limit - len(_json(body))
-        for change in sorted(self.changes, key=lambda each: (each.source, not each.interrupt)):
+        for change in sorted(self.changes, key=lambda each: (each.source, not each.interrupt, each.live)):
             fields = {name: value for name, value in asdict(change).items() if value}
             if limit <= LONGEST_MESSAGE:
                 fields = {k: clipped(v) if isinstance(v, str) else v for k, v in fields.items() if k != "diff"}

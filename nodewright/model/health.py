@@ -75,6 +75,8 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """The boot ID before the last reboot, with the checked pods that ran in that boot."""
     cordoned: bool = False
     """The node passed under another's cordon, so workloads have not tried the change (GUA-4)."""
+    unchanged: bool = False
+    """The host already ran as declared, so its result says nothing about the change (INS-7)."""
     accepted: Author | None = None
     """Who passed the node with `health accept`, and what was waived (RBK-2)."""
 
@@ -104,7 +106,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
         The `baseline` (the node's allocatable resources before the change) is carried over, unless `phase` is `passed`.
         """
         if phase is Phase.PASSED:
-            return NodeHealth(self.revision, phase, since=since, content=self.content)
+            return NodeHealth(self.revision, phase, since=since, content=self.content, unchanged=self.unchanged)
         return msgspec.structs.replace(
             self,
             phase=phase,

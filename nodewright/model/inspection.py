@@ -39,6 +39,7 @@ class Change(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     interrupt: bool = False
     source: bool = False
     diff: str = ""
+    live: bool = False
 
     def __str__(self) -> str:
         return f"{self.item}: {self.before} -> {self.after}" if self.before or self.after else self.item

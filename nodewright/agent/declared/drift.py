@@ -25,7 +25,15 @@ def report_of(package: HostPackage, *, show_content: bool = False) -> Report:
     found, sources = package.compare(), changed_sources(package)
     diffs = _diffs(package) if show_content else {}
     changes = [
-        Change(each.item, each.before, each.after, _needs(each), each.item in sources, diffs.pop(each.item, ""))
+        Change(
+            each.item,
+            each.before,
+            each.after,
+            _needs(each),
+            each.item in sources,
+            diffs.pop(each.item, ""),
+            each.is_live,
+        )
         for each in found.differences
     ]
     if _awaits_interrupt(package):

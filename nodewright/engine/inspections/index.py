@@ -16,6 +16,8 @@ from nodewright.engine.node.repairs import is_reachable, is_settled
 from nodewright.model.inspection import Finding, Result
 
 _LONGEST_SLOT: Final = 600
+_Slot = tuple[int, str, tuple[int, ...]]
+"""The offset in the interval, the node, and the times of its last results."""
 
 
 class InspectionIndex:
@@ -29,17 +31,19 @@ class InspectionIndex:
         self._cr = scope.name
         packages = scope.spec.packages.items()
         self.intervals = {name: each.drift_detection.seconds for name, each in packages if each.drift_detection}
-        self._slots = {interval: list[tuple[int, str]]() for interval in self.intervals.values()}
+        self._slots = {interval: list[_Slot]() for interval in self.intervals.values()}
         self._urgent: set[str] = set()
         self._by_request = defaultdict[str, set[str]](set)
 
     def update(self, facts: NodeFacts, *, present: bool) -> None:
         """Add a node, or remove it with the facts that it was added with."""
-        name, rest = facts.name, facts.at_rest or facts
-        for names in self._sets_of(facts):
+        name, findings = facts.name, [] if facts.ignored else watched(facts)
+        is_scheduled = bool(findings) and is_settled(facts.at_rest or facts) and is_reachable(facts)
+        for names in self._sets_of(facts, findings, is_scheduled=is_scheduled):
             (names.add if present else names.discard)(name)
-        for interval, slots in self._slots.items() if _is_watched(rest) else ():
-            slot = (self._phase(name, interval), name)
+        for interval, slots in self._slots.items() if is_scheduled else ():
+            times = tuple([each.time for package, each in findings if self.intervals[package] == interval])
+            slot = (self._phase(name, interval), name, times)
             if present:
                 insort(slots, slot)
             else:
@@ -60,7 +64,8 @@ class InspectionIndex:
         for interval, slots in self._slots.items():
             for end in (now % interval, now % interval + interval):
                 first, last = (_after(slots, at) for at in (end - _slot_length(interval), end))
-                found.update(name for _, name in slots[first:last])
+                lap = round(now - end)
+                found |= {name for at, name, times in slots[first:last] for t in times if not lap + at <= t <= now}
         return found
 
     def due(self, facts: NodeFacts, now: float, request: str) -> list[str]:
@@ -84,18 +89,22 @@ class InspectionIndex:
     def _phase(self, node: str, interval: int) -> int:
         return int(short_digest(self._cr, node), 16) % interval
 
-    def _sets_of(self, facts: NodeFacts) -> Iterator[set[str]]:
+    def _sets_of(
+        self, facts: NodeFacts, findings: list[tuple[str, Finding]], *, is_scheduled: bool
+    ) -> Iterator[set[str]]:
         if facts.inspected is not None and facts.inspected.undecided:
             yield self.undecided
         if any(drifted_items(facts)):
             yield self.drifted
-        for _, finding in () if facts.ignored else watched(facts):
+        for _, finding in findings:
             if finding.report is not None and finding.report.result is Result.UNKNOWN:
                 yield self.unknown
-            if _is_watched(facts.at_rest or facts):
+            if is_scheduled:
                 yield self._by_request[finding.request]
                 if _is_urgent(finding, facts):
                     yield self._urgent
+            elif facts.awaits_health and _awaits_proof(finding) and is_reachable(facts):
+                yield self._urgent  # after the soak, new drift would look like a failed repair
 
 
 def watched(facts: NodeFacts) -> list[tuple[str, Finding]]:
@@ -110,23 +119,25 @@ def drifted_items(facts: NodeFacts) -> Iterator[tuple[str, str, Finding]]:
     if inspected is None or facts.ignored:
         return
     for name, finding in inspected.findings.items():
+        if not finding.changes and not finding.repairs:
+            continue
         items = {each.item for each in finding.changes} if name in inspected.watched else set()
         if finding.repairs and (finding.report is None or name not in inspected.watched):
             items.update(finding.failed, (item for item, _ in finding.repairs if item in finding.verify))
         yield from ((name, item, finding) for item in sorted(items))
 
 
-def _is_watched(facts: NodeFacts) -> bool:
-    return facts.inspected is not None and bool(facts.inspected.watched) and is_settled(facts) and is_reachable(facts)
-
-
 def _is_urgent(finding: Finding, facts: NodeFacts) -> bool:
-    return finding.boot != boot_of(facts.node) or (bool(finding.verify) and finding.report is None)
+    return finding.boot != boot_of(facts.node) or _awaits_proof(finding)
+
+
+def _awaits_proof(finding: Finding) -> bool:
+    return bool(finding.verify) and finding.report is None
 
 
 def _slot_length(interval: int) -> float:
     return min(interval / 6, _LONGEST_SLOT)
 
 
-def _after(slots: list[tuple[int, str]], phase: float) -> int:
+def _after(slots: list[_Slot], phase: float) -> int:
     return bisect_right(slots, phase, key=lambda each: each[0])

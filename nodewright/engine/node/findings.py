@@ -28,7 +28,7 @@ class Inspected(msgspec.Struct, frozen=True, gc=False):
     watched: tuple[str, ...]
     """The complete packages with `driftDetection`."""
     undecided: tuple[str, ...]
-    """The packages that have yet to start, and whose interrupt depends on an inspection."""
+    """The packages that have yet to start, and whose interrupt or repair depends on an inspection."""
 
 
 def read_findings(
@@ -42,7 +42,7 @@ def read_findings(
         name, entry, package = each.name, each.entry, scope.spec.packages[each.name]
         if entry is None or entry.stage.is_uninstall or name in scope.uninstalls or scope.obstacles.of(name):
             continue
-        if is_undecided(entry, package):
+        if is_undecided(entry, package) or _is_disruptive_repair(entry):
             undecided.append(name)
         elif package.drift_detection is None:
             continue
@@ -66,6 +66,10 @@ def boot_of(node: Node) -> str:
 def short_digest(*parts: object) -> str:
     """Return eight hex digits that identify the parts."""
     return hashlib.sha256(ascii(parts).encode()).hexdigest()[:8]
+
+
+def _is_disruptive_repair(entry: Entry) -> bool:
+    return entry.is_repair and entry.interrupt_pending and is_unstarted(entry) and not entry.interrupt_needed
 
 
 def _during_stages(finding: Finding, entry: Entry, package: Package) -> Finding:

@@ -12,9 +12,9 @@ from nodewright.api.nodewright import Package
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.job_views import JobView
-from nodewright.engine.node.progress import PackageFacts
+from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.recording import Recorded, record, speaks_for
-from nodewright.model.inspection import NEEDS_INTERRUPT, Finding, Findings, Result
+from nodewright.model.inspection import NEEDS_INTERRUPT, Finding, Findings, Report, Result
 from nodewright.model.node_state import Entry, NodeState, Stage, State
 
 _FIRST: Final = (Stage.APPLY, Stage.UPGRADE, Stage.CONFIG)
@@ -42,6 +42,13 @@ def with_decision(scope: Scope, facts: PackageFacts, findings: Findings) -> Pack
     return replace(facts, entry=replace(entry, interrupt_needed=False if skips else None))
 
 
+def changes_nothing(packages: Sequence[PackageFacts], findings: Findings, *, so_far: bool) -> bool:
+    """Whether the host was found to have everything that is left to run. `so_far` is the answer before a stage."""
+    same = {name for name, each in findings.items() if each.report and _runs_as_declared(each.report)}
+    left = (each.entry for each in packages if each.entry is not None and each.progress is not Progress.COMPLETE)
+    return (so_far or bool(same)) and all(each.skips_interrupt and (so_far or each.name in same) for each in left)
+
+
 def record_results(state: NodeState, views: Sequence[JobView]) -> Recorded:
     """Apply the Jobs' results. A stage that asks for the interrupt has not failed: it waits for an admission."""
     decided = {entry.name for entry in state.values() if entry.interrupt_needed is not None}
@@ -61,6 +68,10 @@ def _is_live(finding: Finding, entry: Entry) -> bool:
     if finding.report is None or finding.report.result is Result.UNKNOWN:
         return False
     return not any(each.interrupt for each in finding.changes if not entry.is_repair or each.item in finding.repairable)
+
+
+def _runs_as_declared(report: Report) -> bool:
+    return report.result is not Result.UNKNOWN and all(each.live for each in report.changes)
 
 
 def _has_declined(view: JobView) -> bool:

@@ -159,7 +159,7 @@ def _traits(node: NodeFacts, policy: DeploymentPolicySpec | None, busy: Mapping[
 
 def _is_canary(node: NodeFacts) -> bool:
     if node.complete:
-        return node.health is None or not node.health.cordoned
+        return node.health is None or not (node.health.cordoned or node.health.unchanged)
     return node.own_cordon or not node.node.spec.unschedulable
 
 

@@ -127,7 +127,7 @@ class _Planner:
     def _may_inspect(self, node: NodeFacts) -> bool:
         if self.context.mode is not Mode.RUN or node.inspected is None or node.rebooted or not is_reachable(node):
             return False
-        starts = self.decided.decisions[node.name].role is Role.ACTIVE
+        starts = self.decided.decisions[node.name].role is Role.ACTIVE and not node.awaits_health
         return not starts and not is_being_changed(node.node, self.context.snapshot)
 
 

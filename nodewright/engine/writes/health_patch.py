@@ -6,6 +6,7 @@ from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies, expected_checks, is_unconfirmed, is_unverified, with_reboots
+from nodewright.engine.node.if_needed import changes_nothing
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role
@@ -65,6 +66,8 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
         unverified=is_unverified(facts.health, cordoned=facts.own_cordon and facts.node.spec.unschedulable),
         expected=tuple(sorted({*before.expected, *expected_checks(health, facts.node)})),
         content=before.content if continues else context.content,
+        unchanged=facts.inspected is not None
+        and changes_nothing(facts.packages, facts.inspected.findings, so_far=continues and before.unchanged),
         boot=before.boot or Boot(facts.node.status.node_info.boot_id),
     )
 

@@ -236,3 +236,27 @@ def test_a_node_that_fails_after_its_reboot_halts_the_rest(fleet):
         "TooManyFailures",
         "complete",
     )
+
+
+def test_a_new_request_during_the_soak_is_no_failed_repair(fleet):
+    """INS-9"""
+    world = fleet(spec={"health": {"soak": "30m"}}, **KURED)
+    world.wait(HOUR)
+    for seconds in (900, 2 * HOUR):
+        world.hosts["n1"].put(REQUEST)
+        world.inspect_now()
+        world.wait(seconds)
+    assert (world.boots, world.reason("Drifted")) == ({"n1": 2}, None)
+
+
+def test_drift_that_is_fixed_while_it_waits_causes_no_reboot(fleet):
+    """INS-6"""
+    world = fleet(2, done=True, interrupt={"type": "reboot"}, driftDetection={"interval": "2400h", "mode": "Repair"})
+    world.maintain(windows=[{"start": "22:00", "duration": "1h"}])
+    for host in world.hosts.values():
+        host.put(CONF, "wrong")
+    world.inspect_now()
+    assert "repairs wait for OutsideWindow" in world.condition("Drifted")["message"]
+    world.hosts["n1"].put(CONF, "right")
+    world.wait(9 * HOUR)
+    assert (world.boots, world.reason("Drifted")) == ({"n2": 1}, None)
