@@ -27,10 +27,10 @@ def test_a_host_is_previewed_repaired_without_a_drain_and_rebooted_once_for_each
 
     def inspect():
         world.cluster.kubectl("annotate", "--overwrite", "nodewright", "drift", f"{keys.INSPECT_NOW}={time.time()}")
-        world.wait("the drift", lambda: "Drifted" in conditions())
+        world.wait("the drift", lambda: "Drifted" in conditions(), within=600)
 
     def wait_repaired():
-        world.wait("the repair", lambda: "Drifted" not in conditions(), within=900)
+        world.wait("the repair", lambda: "Drifted" not in conditions(), within=1500)
         assert json.loads(world.plugin("drift", "-o", "json"))[0]["result"] == "same"
 
     def window(hours):
@@ -39,16 +39,17 @@ def test_a_host_is_previewed_repaired_without_a_drain_and_rebooted_once_for_each
         file.write_text(json.dumps(manifest("drift") | {"kind": "MaintenancePolicy", "spec": spec}))
         world.cluster.kubectl("apply", "-f", str(file))
 
+    guest.sh(f"ctr -n k8s.io images pull --plain-http {world.agent}")  # emulated, it can outlast an inspection
     file, boots, since, before = tmp_path / "a.json", guest.boots(), world.revision(), guest.sh(FILES)
     file.write_text(json.dumps(manifest("drift", tuning=PACKAGE)))
-    shown = world.plugin("diff", "-f", str(file), "--hosts", "--agent-image", world.agent, timeout=400)
+    shown = world.plugin("diff", "-f", str(file), "--hosts", "--agent-image", world.agent, timeout=600)
     assert "sysctls[vm.swappiness]: 60 -> 1\n" in shown
     assert (swappiness(), guest.sh(FILES)) == (60, before)
 
     window(12)
     try:
         world.apply("drift", packages={"tuning": PACKAGE | {"driftDetection": {"mode": "Report"}}})
-        world.wait_complete("drift")
+        world.wait_complete("drift", within=1200)
         guest.sh("sysctl -w vm.swappiness=30")
         inspect()
         assert ("vm.swappiness" in conditions()["Drifted"]["message"], swappiness()) == (True, 30)
@@ -71,5 +72,5 @@ def test_a_host_is_previewed_repaired_without_a_drain_and_rebooted_once_for_each
     finally:
         world.cluster.kubectl("delete", "maintenancepolicy", "drift")
     world.apply("drift", packages={"tuning": PACKAGE | {"host": {"rebootWhenRequired": True}}})
-    world.wait_complete("drift")
+    world.wait_complete("drift", within=1200)
     assert (swappiness(), guest.boots()) == (60, boots + 2)
