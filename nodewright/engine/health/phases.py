@@ -58,7 +58,9 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
         state = with_old_reports(context, health, node, node.health)
         if context.mode is Mode.RUN and not node.ignored:
             state = _with_obstacle(context, health, node, state, checked)
-        if node.awaits_health:
+        if _is_withdrawn(context, node, state):
+            pass  # without a soak it would pass now, and lose the baseline that its rollback is checked against
+        elif node.awaits_health:
             state = _advance(context, health, node, state, checked)
         elif state.phase is Phase.SOAKING:
             state = _soak_on(context, health, node, state, checked)
@@ -67,6 +69,13 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
     return Checked(
         {**facts, **changed} if changed else facts, checked.nodes, checked.deadlines, checked.unknown, checked.calls
     )
+
+
+def _is_withdrawn(context: Context, node: NodeFacts, state: NodeHealth) -> bool:
+    """Whether the node is being checked for a change that a rollback has yet to undo (RBK-5)."""
+    if not context.scope.rolls_back or not state.is_checked:
+        return False
+    return not node.awaits_health or any(name in context.old_configs for name in state.packages)
 
 
 def _with_obstacle(

@@ -196,3 +196,20 @@ def test_a_fix_is_not_rolled_back_for_the_halt_before_it(version, text):
     world.gpus("a", 8)
     world.wait(600)
     assert (world.good(), world.stored()[3].record.events) == ([1, 3], ())
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_node_that_soaks_the_withdrawn_configuration_does_not_pass(is_held):
+    """RBK-5, GUA-4: it keeps its baseline, also while a stage on another node holds the earlier configuration."""
+    world = installed(configured("good"), "ab")
+    if is_held:
+        world.hang("b", "config")
+    world.roll(pkg=configured("bad"), count=2, soak="1h")
+    world.wait(100)
+    world.freeze()
+    world.rollback()
+    world.gpus("a", 7)
+    world.maintain()
+    world.release()
+    world.wait(700)
+    assert world.phases()["a"] == "failed"
