@@ -30,7 +30,7 @@ class Difference:
     """The running system is as declared, and only what makes it survive a reboot differs (INS-7)."""
 
     def __str__(self) -> str:
-        return f"{self.item}: {self.before} -> {self.after}"
+        return f"{self.item}: {self.before or '(empty)'} -> {self.after or '(empty)'}"
 
 
 class NotYetError(AgentError):

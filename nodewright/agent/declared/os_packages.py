@@ -18,6 +18,7 @@ _UNATTENDED: Final = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND"
 _APT: Final = (
     "apt-get",
     "-qy",
+    "-oDPkg::Use-Pty=false",
     "-oAPT::Cmd::Pattern-Only=true",  # otherwise an unknown name is tried as a regular expression
     "-oDPkg::Options::=--force-confdef",
     "-oDPkg::Options::=--force-confold",
