@@ -89,6 +89,10 @@ class Module(Item):
         if self.read(machine) != record.original:
             self._attempt(machine, "--ignore-install" if record.original else "--remove")
 
+    def removal(self, record: Record) -> Difference | None:
+        before, after = ("loaded" if each else "not loaded" for each in (self.loaded, record.original))
+        return Difference(self.label, before, after, needs_interrupt=True)
+
     def _attempt(self, machine: Machine, option: str) -> None:
         result = machine.ask("modprobe", option, "--", self.target)
         if result.code != 0:

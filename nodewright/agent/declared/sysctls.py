@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from nodewright.agent.declared.files import HEADER, File
-from nodewright.agent.declared.item import Item
+from nodewright.agent.declared.item import Difference, Item, Record
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.values import Value, current
 
@@ -49,3 +49,6 @@ class Sysctl(Value):
         unused = self.target in _COUNTERPARTS and current(machine, self.target) == "0"
         path = _COUNTERPARTS[self.target] if unused else self.target
         return {path: current(machine, path)}
+
+    def removal(self, record: Record) -> Difference | None:
+        return Difference(self.label, self.value, record.original.get(self.target, "0"))
