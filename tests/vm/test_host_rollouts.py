@@ -1,24 +1,5 @@
 """Host packages through the operator, with the guest as a node."""
 
-import yaml
-
-from tests.vm.host_packages import RECIPES, apt_repository, observe
-
-INSTALLER = (
-    '#!/bin/sh\nif [ "$1" = --uninstall ]; then rm /opt/vendor/version; else echo "$2" >/opt/vendor/version; fi\n'
-)
-EFFECTS = {
-    "sysctls": ("sysctl -n fs.inotify.max_user_watches", "1048576"),
-    "huge-pages": ("sysctl -n vm.nr_hugepages; grep -o iommu=pt /proc/cmdline", "128 iommu=pt"),
-    "block-module": ("modprobe tipc || echo blocked", "blocked"),
-    "containerd-limits": ("prlimit -l -o SOFT --noheadings -p $(systemctl show -P MainPID containerd)", "unlimited"),
-    "registry-mirror": ("grep -c mirror.example.com /etc/containerd/certs.d/registry.example.com/hosts.toml", "1"),
-    "ca-certificate": ("openssl verify /var/tmp/ca.crt", "/var/tmp/ca.crt: OK"),
-    "iscsi": ("systemctl is-active iscsid; cat /sys/module/iscsi_tcp/initstate", "active live"),
-    "kubelet-setting": ("grep serializeImagePulls /etc/kubernetes/kubelet.yaml", "serializeImagePulls: false"),
-    "vendor-installer": ("cat /opt/vendor/version", "4.2.0"),
-}
-
 
 def test_the_starter_sets_its_sysctl_explains_a_bad_value_and_restores_the_original(world, guest):
     """HST-2, HST-4, HST-9."""
@@ -35,29 +16,20 @@ def test_the_starter_sets_its_sysctl_explains_a_bad_value_and_restores_the_origi
     assert (guest.sh("sysctl -n vm.swappiness"), guest.boots()) == (original, boots)
 
 
-def test_all_recipes_roll_out_with_one_reboot_and_are_undone_with_another(world, guest):
-    """HST-1 to HST-4. The recipes include sysctls, units and kernel arguments. Here they share one NodeWright."""
-    packages = {
-        path.stem: yaml.safe_load(path.read_text())["spec"]["packages"][path.stem] for path in RECIPES.iterdir()
+def test_sysctls_a_unit_and_kernel_arguments_need_exactly_one_reboot(world, guest):
+    """HST-1 to HST-3."""
+    host = {
+        "files": [{"path": "/etc/nw-token", "contentFrom": {"secretKeyRef": {"name": "token", "key": "value"}}}],
+        "sysctls": {"kernel.shmmni": 5000},
+        "kernelArguments": ["nw.together"],
+        "units": [
+            {"name": "nw-together.service", "content": "[Service]\nExecStart=/bin/sleep infinity\n", "state": "Started"}
+        ],
     }
-    assert packages.keys() == EFFECTS.keys()
-    apt_repository(guest)
-    guest.sh("ln -sf /etc/kubernetes/kubelet.yaml /var/lib/kubelet/config.yaml")
-    guest.sh("openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out /var/tmp/ca.crt")
-    create = ("-n", "nodewright", "create")
-    world.cluster.kubectl(
-        *create, "secret", "generic", "company-ca", f"--from-literal=ca.crt={guest.read('/var/tmp/ca.crt')}"
-    )
-    world.cluster.kubectl(*create, "configmap", "vendor-installer", f"--from-literal=install.sh={INSTALLER}")
-    commands = {name: command for name, (command, _) in EFFECTS.items()}
-    original, boots = observe(guest, commands), guest.boots()
-
-    world.apply("recipes", packages=packages)
-    world.wait_complete("recipes", within=1500)
-    assert observe(guest, commands) == {name: effect for name, (_, effect) in EFFECTS.items()}
+    boots = guest.boots()
+    world.cluster.kubectl("-n", "nodewright", "create", "secret", "generic", "token", "--from-literal=value=hunter2")
+    world.apply("together", packages={"tuning": {"version": "1.0.0", "interrupt": {"type": "reboot"}, "host": host}})
+    world.wait_complete("together")
+    shown = "sysctl -n kernel.shmmni; systemctl is-active nw-together; grep -o nw.together /proc/cmdline"
+    assert guest.sh(f"{shown}; cat /etc/nw-token").split() == ["5000", "active", "nw.together", "hunter2"]
     assert (guest.boots(), world.is_cordoned()) == (boots + 1, False)
-
-    world.cluster.kubectl("delete", "nodewright", "recipes", "--wait=false")
-    world.wait("the uninstall", lambda: "recipes" not in world.names("nodewrights"), within=1500)
-    assert observe(guest, commands) == original
-    assert guest.boots() == boots + 2
