@@ -87,6 +87,8 @@ class Machines(Ledger):
         """Start the node's agents and its workload."""
         self._report(host)
         self.schedule(host)
+        if self._has(host.name, "slow-registry"):
+            host.disturbed_at = self._record.now  # WRK-2: other nodes do not wait for a pull that has failed
         if self._has(host.name, "plugin-down"):
             self._status(host, {"allocatable": {GPU: "0"}})
 

@@ -38,13 +38,11 @@ class Approvals(Check):
         if "strategy" in compartment and not any(each in begun for each in record.hosts.values()):
             yield from self._first_batch(start, compartment["strategy"], peers)
         # Only a node that began with the current images and environment is a canary for them.
-        current = {
-            each: at
-            for each, at in begun.items()
-            if at >= rollout.repackaged_at and record.compartment(rollout, each) == compartment
-        }
-        canaries = [each for each in self._canaries[rollout] if each in current]
-        if canaries and rollout.health.get("approveAfter") and rollout.approved_at < min(current.values()):
+        canaries = [each for each in self._canaries[rollout] if each in peers and begun[each] >= rollout.repackaged_at]
+        if not canaries or not rollout.health.get("approveAfter"):
+            return
+        first = min(at for each, at in begun.items() if record.compartment(rollout, each) == compartment)
+        if rollout.approved_at < max(first, rollout.repackaged_at):
             yield f"GUA-5 unapproved: {start}, and no approval has followed the canary {names(canaries)}"
 
     def time_passed(self) -> Problems:
