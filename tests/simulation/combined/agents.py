@@ -55,6 +55,8 @@ class Agents:
             self._world.note(f"{host.name} needs the interrupt after all")
             self.declined.add(host)
             return Outcome(kind=Kind.FAIL, exit_code=NEEDS_INTERRUPT)
+        if change := host.changes.get(MAIN):
+            change.was_right = not items
         if "file" in items:
             self._files[host] = self._record.config_of(*_DRIVER, version)
             host.pending[_DRIVER] = assignment["interrupt"] or "reboot"

@@ -19,6 +19,8 @@ def played(scenarios: list[Combined]) -> list[Report]:
     class Branching(CombinedWorld):
         def choose(self, happening: Spec) -> Spec:
             nonlocal to_parent
+            if happening is not scenarios[-1].happenings[-1]:
+                return happening
             for other in scenarios[:-1] if happening is scenarios[-1].happenings[-1] else ():
                 reading, writing = os.pipe()
                 if (child := os.fork()) == 0:

@@ -23,6 +23,8 @@ class Approvals(Check):
         return ()
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
+        if change.was_right:
+            return ()
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
         if began > rollout.health_edited_at and host.had_ordinary(change) and not rollout.missing(host):
             self._canaries[rollout].append(host)

@@ -77,6 +77,8 @@ class Change:
     back_at: float | None = None
     failed_stage: str = ""
     accepted: bool = False
+    was_right: bool = False
+    """The agent found nothing to change, so the node proves nothing about the package."""
 
 
 @dataclass(eq=False)
