@@ -22,6 +22,7 @@ from nodewright.engine.node.health import is_unconfirmed
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.engine.node.reboots import is_rebooting
 from nodewright.engine.node.unproven import is_being_removed
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.node_status import shut
 from nodewright.model.health import IN_SERVICE, Failure, NodeHealth, Phase, health_of
@@ -113,7 +114,8 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         return replace(state.entering(Phase.VERIFYING), revision=context.revision)
     if state.failure == _NOT_REBOOTED and not is_unconfirmed(node.pick, node.node):
         state = state.entering(Phase.VERIFYING)
-    if not state.is_checked or _is_disrupted(context, node):
+    is_changing = node.unfinished and is_ready(node.node)  # the stage of a removed package is still ending
+    if not state.is_checked or is_changing or _is_disrupted(context, node):
         return _stopped(state)
     state = replace(state, since=state.since or _stamp(context.now))
     if is_entering:

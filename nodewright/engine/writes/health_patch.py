@@ -108,7 +108,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         release = f"the node takes workloads again or is deleted, or you run: {accept}"
         return Reason(code, state.failure.message, release, seconds(state.since) or None, command=accept)
     if not state.since:
-        text = f"{phase} is suspended while another NodeWright disrupts the node"
+        text = f"{phase} is suspended while a stage ends or another NodeWright disrupts the node"
         return Reason(code, text, "that disruption ends, which restarts the health timers", command=command)
     if state.failure is not None and state.failure.unknown:
         text, release = f"{phase}: {state.failure}", f"the hook responds, or you run: {accept}"

@@ -309,3 +309,17 @@ def test_another_package_does_not_waive_an_unconfirmed_reboot():
     w.cr(packages={"driver": package(**REBOOTS), "motd": package()}, health=CHECKS)
     w.wait(500)
     assert (w.phases(), w.cordoned()) == ({"a": "failed"}, ["a"])
+
+
+def test_checks_wait_for_the_running_stage_of_a_removed_package():
+    """GUA-4."""
+    w, driver = Guarded("a"), {"driver": package()}
+    w.outcomes["a:motd-1.0.0:apply"] = "hang"
+    w.cr(packages=driver | {"motd": package()}, health=CHECKS)
+    w.run()
+    w.cr(packages=driver, health=CHECKS)
+    w.settle()
+    w.now += 100
+    w.settle()
+    assert w.phases() == {"a": "verifying"}
+    done(w)
