@@ -6,7 +6,7 @@ literal: `size(self.metadata.name) <= 50`, `self.min < 3`, `self.kind == "a"`. T
 
 All other rules always pass, and are listed in `StructuralSchema.ignored_rules`. These are rules that use parentheses,
 `?:`, arithmetic, a comparison of two fields, `oldSelf`, macros such as `all` and `exists`, or functions other than
-`size`. Rules inside a list, or inside a map with user-defined keys, are also ignored.
+`size`. Rules inside a list are also ignored.
 
 `optionalOldSelf` and `reason` are not supported. Nor is `messageExpression`, so the plain message is used.
 """
@@ -14,13 +14,14 @@ All other rules always pass, and are listed in `StructuralSchema.ignored_rules`.
 import json
 import operator
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
 from controller_runtime.schema.field_errors import ErrorType, FieldError, invalid
 from controller_runtime.schema.values import JsonObject, JsonValue
 
+_ANY_KEY: Final = "*"
 _PATH: Final = r"self((?:\.[A-Za-z_]\w*)*)"
 _TERM: Final = re.compile(
     rf"(?:(?P<size>size\({_PATH}\))|(?P<plain>{_PATH}))\s*(?P<operator><=|>=|==|!=|<|>)\s*"
@@ -54,24 +55,31 @@ class Rule:
         return self.below[:1] == (name,)
 
     def errors(self, obj: JsonObject) -> list[FieldError]:
-        """Evaluate the rule and return at most one error. The rule passes if the field that it applies to is absent."""
-        found, value = _at(obj, self.below)
-        if not found or value is None:
-            return []
+        """Evaluate the rule on each field that it applies to. It passes if there is none."""
+        return [error for where, value in _each(obj, self.below) for error in self._errors(where, value)]
+
+    def _errors(self, where: str, value: JsonValue) -> list[FieldError]:
         try:
             if any(all(check(value) for check in checks) for checks in self.alternatives):
                 return []
         except _NoSuchKeyError as error:
             text = self.message.removeprefix("failed rule: ")
-            return [invalid(_named(self.below), self.self_type, f"no such key: {error} evaluating rule: {text}")]
-        path = f"{'.'.join(self.below)}{self.field_path}".removeprefix(".") or "<nil>"
+            return [invalid(where or "<nil>", self.self_type, f"no such key: {error} evaluating rule: {text}")]
+        path = f"{where}{self.field_path}".removeprefix(".") or "<nil>"
         if isinstance(value, dict | list):
             return [FieldError(path, ErrorType.INVALID, f"Invalid value: {self.message}")]
         return [invalid(path, value, self.message)]
 
 
-def _named(below: tuple[str, ...]) -> str:
-    return ".".join(below) or "<nil>"
+def _each(value: JsonValue, path: tuple[str, ...], where: str = "") -> Iterator[tuple[str, JsonValue]]:
+    """Yield the values at `path`, each with its field path."""
+    if not path and value is not None:
+        yield where.removeprefix("."), value
+    elif isinstance(value, dict) and path[0] == _ANY_KEY:
+        for key, each in value.items():
+            yield from _each(each, path[1:], f"{where}[{key}]")
+    elif isinstance(value, dict):
+        yield from _each(value.get(path[0]), path[1:], f"{where}.{path[0]}")
 
 
 class _NoSuchKeyError(Exception):
@@ -97,14 +105,14 @@ def read_rules(schema: JsonObject, below: tuple[str, ...] = ()) -> tuple[tuple[R
                 self_type=schema.get("type", ""),
             )
         )
-    for name, each in schema.get("properties", {}).items():
+    values = schema.get("additionalProperties")
+    for name, each in (schema.get("properties", {}) | ({_ANY_KEY: values} if isinstance(values, dict) else {})).items():
         more, unread = read_rules(each, (*below, name))
         rules += more
         ignored += unread
-    for repeated in (schema.get("items"), schema.get("additionalProperties")):
-        if isinstance(repeated, dict):
-            more, unread = read_rules(repeated)
-            ignored += [*unread, *(rule.message for rule in more)]
+    if isinstance(items := schema.get("items"), dict):
+        more, unread = read_rules(items)
+        ignored += [*unread, *(rule.message for rule in more)]
     return tuple(rules), tuple(ignored)
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from controller_runtime.schema.cel import read_rules
 from controller_runtime.schema.schemas import StructuralSchema
 from controller_runtime.testing.api_server.objects.ages import age, duration, parse_time
 from controller_runtime.testing.api_server.objects.apply import MOST_UPDATERS, ApplyConflict, apply, update_managers
@@ -343,3 +344,11 @@ def test_durations_as_people_read_them(seconds: int, text: str) -> None:
 def test_an_age_without_a_time_is_unknown() -> None:
     assert age(parse_time(None), NOW) == "<unknown>"
     assert age(parse_time("2026-05-01T11:59:50.000000Z"), NOW) == "10s"
+
+
+def test_a_rule_inside_a_map_is_evaluated_for_each_value() -> None:
+    """HST-1: the embedded server rejects a package with both `image` and `host`."""
+    value = {"x-kubernetes-validations": [{"rule": "!has(self.a) || !has(self.b)"}]}
+    (rule,), _ = read_rules({"properties": {"map": {"additionalProperties": value}}})
+    (error,) = rule.errors({"map": {"one": {"a": 1}, "both": {"a": 1, "b": 1}, "none": None}})
+    assert "map[both]" in str(error)
