@@ -38,7 +38,7 @@ def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str
     """Return the command that the user must run after fixing the cause, or None if none is needed (JOB-6, JOB-15b)."""
     if reason.code in (Code.UNRESPONSIVE, Code.NEVER_ACKNOWLEDGED, Code.OVERDUE):
         return Then("kubectl nodewright node ignore", node)
-    if reason.code is Code.DRAIN_TIMEOUT:
+    if reason.code is Code.DRAIN_TIMEOUT and not reason.command:
         return Then(f"kubectl nodewright node reset --nodewright {cr}", node)
     if reason.code is not Code.STAGE_FAILED:
         return None

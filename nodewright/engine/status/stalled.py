@@ -185,7 +185,9 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
         texts.append((f"uninstalls{where}{_first_message(result, uninstalls)}", "delete the failed Jobs"))
     if late:
         where = first_names(late, "node")
-        texts.append((f"the drain exceeded drainConfig.timeout on {where}", "remove the pods, or reset the node"))
+        uninstalling = any(entry.stage.is_uninstall for name in late for entry in result.facts[name].entries.values())
+        restart = f"remove the node's annotation {result.scope.keys.drain_start}" if uninstalling else "reset the node"
+        texts.append((f"the drain exceeded drainConfig.timeout on {where}", f"remove the pods, or {restart}"))
     return texts
 
 

@@ -93,6 +93,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     reason = ordered(context, status) or refused or closed or gate.resuming or told(facts, starts.reason, context.now)
     reason = reason or health_reason(context, facts) or _late(facts, gate, status) or decision.reason
     reason = reason or why_not(context.scope, facts, status, context.now)
+    reason = _sparing_uninstalls(context.scope, facts, reason)
     if status is Status.COMPLETE:
         reason = refused
     return NodeOutcome(
@@ -138,6 +139,17 @@ def _late(facts: NodeFacts, gate: Gate, status: Status) -> Reason | None:
         return None
     failed = any(package.progress is Progress.FAILED for package in facts.packages)
     return None if failed else why_drain(gate.drain, facts.node)
+
+
+def _sparing_uninstalls(scope: Scope, facts: NodeFacts, reason: Reason | None) -> Reason | None:
+    """Advise no reset after a drain timeout if that would abandon an uninstall (INT-15a, GUA-7)."""
+    if reason is None or reason.code is not Code.DRAIN_TIMEOUT:
+        return reason
+    if not any(entry.stage.is_uninstall or entry.name in scope.uninstalls for entry in facts.entries.values()):
+        return reason
+    release = "the pods leave the node, or you restart the drain. A reset would abandon the uninstall"
+    command = f"kubectl annotate node {facts.name} {scope.keys.drain_start}-"
+    return msgspec.structs.replace(reason, release=release, command=command)
 
 
 def _events(cr: str, facts: NodeFacts, *, readable: bool) -> tuple[Event, ...]:

@@ -323,3 +323,15 @@ def test_checks_wait_for_the_running_stage_of_a_removed_package():
     w.settle()
     assert w.phases() == {"a": "verifying"}
     done(w)
+
+
+def test_the_advice_after_a_drain_timeout_abandons_no_uninstall():
+    """GUA-7."""
+    w = Guarded("a")
+    w.plain(pkg=DRAINS | {"uninstall": {"enabled": True}})
+    w.add_pod("a", "slow")
+    w.slow_pods.add("default/slow")
+    w.plain(pkg=DRAINS | {"uninstall": {"enabled": True, "apply": True}}, drainConfig={"timeout": "1m"})
+    w.wait(100)
+    assert w.reason("a").command == f"kubectl annotate node a {keys.drain_start_key(CR_NAME)}-"
+    assert "reset" not in w.condition("Stalled")["message"]
