@@ -21,7 +21,7 @@ def played(scenarios: list[Combined]) -> list[Report]:
             nonlocal to_parent
             if happening is not scenarios[-1].happenings[-1]:
                 return happening
-            for other in scenarios[:-1] if happening is scenarios[-1].happenings[-1] else ():
+            for other in scenarios[:-1]:
                 reading, writing = os.pipe()
                 if (child := os.fork()) == 0:
                     asyncio._set_running_loop(self.loop)  # asyncio forgets it in a child
