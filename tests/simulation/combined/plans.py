@@ -29,17 +29,20 @@ class ComparedEngine(Engine):
         try:
             cached = super().plan(snapshot, now)
             if next(self._count) % EVERY == 0:
-                self._compare(cached, self._fresh().plan(snapshot, now))
+                self._compare(cached, self._fresh().plan(snapshot, now), snapshot.busy.keys())
         except Exception as error:
             self._complain(f"engine {type(error).__name__}: {traceback.format_exc(-2)}")
             raise
         return cached
 
-    def _compare(self, cached: Plan, fresh: Plan) -> None:
+    def _compare(self, cached: Plan, fresh: Plan, writing: Set[str]) -> None:
         # An event is announced once, so the cached engine has only those that are new.
         reasons = {each.reason for each in fresh.events}
         fresh = dataclasses.replace(fresh, events=tuple(each for each in cached.events if each.reason in reasons))
+        # A node whose write is in flight keeps the outcome that caused the write, and its watch of pods.
         for path, one, other in _differences(cached, fresh, ()):
+            if (path[0] == "outcomes" and writing & set(path[1:2])) or (path == ("drains",) and one ^ other <= writing):
+                continue
             self._complain(f"cache {path[0]}: {'.'.join(path)} is {one!r:.300} cached, and {other!r:.300} fresh")
 
 
