@@ -80,6 +80,8 @@ class Kubectl:
                 spec = merged(self._world.record.rollouts[name].manifest, msgspec.json.decode(patch)["spec"])
                 if rejection := await self.apply(name, spec):
                     raise CommandFailed(rejection)
+            case ["annotate", "node", node, removal] if removal.endswith("-"):
+                self._world.hand.node(node, {"metadata": {"annotations": {removal[:-1]: None}}})
             case ["uncordon", node]:
                 self._world.hand.cordon(node, on=False)
             case _:
