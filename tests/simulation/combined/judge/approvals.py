@@ -9,12 +9,15 @@ class Approvals(Check):
         super().__init__(record)
         self._begun: dict[Rollout, dict[Host, float]] = {}
         """When each host began the current revision."""
+        self._had_it: dict[Rollout, list[Host]] = {}
+        """The hosts that had the revision when it returned. A repair of drift does not make them canaries."""
         self._canaries: dict[Rollout, list[Host]] = {}
 
     def revised(self, rollout: Rollout) -> Problems:
         # A node that is in progress, or already has the revision, may count as its first batch.
         early = (host for host in self.record.nodes() if host.cordoned_by(rollout.name) or not rollout.missing(host))
         self._begun[rollout] = dict.fromkeys(early, self.record.now)
+        self._had_it[rollout] = [host for host in self.record.nodes() if not rollout.missing(host)]
         self._canaries[rollout] = []
         return ()
 
@@ -23,7 +26,7 @@ class Approvals(Check):
         return ()
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
-        if change.was_right:
+        if change.was_right or host in self._had_it[rollout]:
             return ()
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
         if began > rollout.health_edited_at and host.had_ordinary(change) and not rollout.missing(host):

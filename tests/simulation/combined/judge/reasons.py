@@ -28,6 +28,11 @@ def needs_stalled(record: Record, explanation: Spec) -> bool:
         return False
     if any(row["reason"] == "DrainBlocked" and "dns" in row["why"] for row in explanation["nodes"]):
         return True
+    drains = any(
+        "pdb" in each.obstacles and "in_progress" in map(each.reported, each.changes) for each in record.nodes()
+    )
+    if drains and reasons & {"BudgetExhausted", "DomainBusy"}:
+        return False  # BUD-12: another NodeWright's drain uses the room, and that can still end
     return not reasons & (ASKED_FOR | UP_TO_OTHERS)
 
 
@@ -42,7 +47,7 @@ class Reasons(Check):
             self._stalled.setdefault(rollout, (self.record.now, stalled["reason"]))
         elif rollout in self._stalled:
             since, reason = self._stalled.pop(rollout)
-            if self.record.known(since, after=5):
+            if self.record.known(since, after=5) and reason != "RolledBack":  # that is a result; repairs continue
                 self._lifted[rollout] = since, reason
         return ()
 

@@ -35,7 +35,8 @@ class Rollbacks(Check):
         rollout, host = start.rollout, start.host
         ran = self._ran.get((rollout, host), ())
         began = any(each.content != rollout.wanted.get(each.package) or each.stage == "uninstall" for each in ran)
-        if rollout.rolls_back and start.disrupts and not (began or host.rerun or rollout.missing(host)):
+        has_work = host.rerun or "file" in host.drift or rollout.missing(host)
+        if rollout.rolls_back and start.disrupts and not (began or has_work):
             yield f"RBK-4 needless-drain: {start}, which never began the withdrawn revision"
 
     def published(self, rollout: Rollout) -> Problems:
