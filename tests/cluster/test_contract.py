@@ -152,7 +152,7 @@ async def test_the_node_carries_what_the_contract_says(s: Scenario) -> None:
         "completed": True,
     }
     assert sorted(key.removeprefix(f"{KEY}/") for key in seen.annotations if key.startswith(KEY)) == sorted(
-        f"{key}_{s.name}" for key in ("nodeState", "status", "version", "pick")
+        f"{key}_{s.name}" for key in ("nodeState", "status", "version", "pick", "history")
     )
     assert "spec" not in seen.spec
     assert not seen.spec.get("unschedulable")

@@ -69,7 +69,8 @@ async def test_explain_names_the_budget_that_holds_a_reboot(s: Scenario) -> None
     viewer = await person(s, "nodewright-view")
     shown = json.loads(await viewer.types("explain", s.name, node, "-o", "json"))
     assert (shown["reason"], "evictSystemPods" in shown["why"]) == ("DrainBlocked", True)
-    assert shown["command"] == f"kubectl describe poddisruptionbudget --namespace {WORKLOADS} {s.name}"
+    assert f"PodDisruptionBudget {WORKLOADS}/{s.name}" in shown["why"]
+    assert shown["command"] == f"kubectl edit nodewright {s.name}"  # GUA-7: this budget can never allow the reboot
     await s.edit(drainConfig={"evictSystemPods": True})
     await s.until(lambda: "Cannot evict" in (s.node(node).key(f"drainBlocked_{s.name}") or ""), "a refused eviction")
     assert s.ran("apply") == 0

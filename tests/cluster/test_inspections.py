@@ -39,7 +39,7 @@ async def test_drift_of_an_image_package_is_reported_and_then_repaired_once(s: S
     assert ([row["result"] for row in rows], s.ran("apply")) == (["same", "same"], 3)
 
 
-@scenario(within=180)
+@scenario(within=180, exclusive=True)  # the rules of another scenario would restart the count of `times`
 async def test_a_node_is_interrupted_only_if_its_result_is_unknown_or_its_stage_asks(s: Scenario) -> None:
     """INS-7, INS-8"""
     nodes = live, unknown, changed = await s.nodes(3)

@@ -150,7 +150,7 @@ async def test_a_changed_configuration_that_is_held_is_told_above_the_nodes(s: S
     await s.edit(packages={"tuning": package(configMap={"a": "2"})})
     told = await who.types("explain", s.name)
     waits = f"the change to a of package tuning is held: the package has not completed on {slow}"
-    assert told.splitlines()[1] == f"ConfigUpdateHeld: {waits}"
+    assert told.splitlines()[1].startswith(f"ConfigUpdateHeld: {waits}. Until then the earlier configuration")
     assert await reasons(who, s.name) == {slow: "Running"}
 
 

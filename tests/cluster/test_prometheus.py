@@ -21,8 +21,9 @@ QUIET: Final = {
     "Watch failures and full lists",
     "Requests to the API server",
     "Conditions that are True",
+    "Drifted and unknown nodes",
 }
-"""Panels that may rightly show nothing: without webhooks, while no watch breaks, and while nothing changes."""
+"""Panels that may rightly show nothing: without webhooks or drift detection, and while nothing breaks or changes."""
 
 
 @pytest.mark.skipif(PROGRAM is None, reason="no prometheus: apt-get install prometheus")

@@ -1,5 +1,6 @@
 """A bad package stays inside the budget, and a reboot is confirmed, on a real API server (SAF-1, SAF-3, SAF-5)."""
 
+from nodewright.operator.caches.api_resources import NODE
 from tests.cluster.scenario import package, scenario
 
 ONE = {"count": 1}
@@ -31,3 +32,5 @@ async def test_nothing_follows_a_reboot_job_while_the_boot_id_is_the_same(s):
     await s.until(lambda: any(job.finished for job in s.jobs(stage="interrupt")), "the reboot's Job succeeded")
     await s.never(lambda: s.jobs(stage="post-interrupt") or s.jobs(node=second), "it went on", during=3)
     assert s.entry(first, "kernel|1.0.0") == ("interrupt", "in_progress")
+    await s.merge(NODE, first, {"status": {"nodeInfo": {"bootID": "rebooted"}}}, status=True)
+    await s.until_status("complete", within=120)
