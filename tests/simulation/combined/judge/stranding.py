@@ -64,7 +64,12 @@ class Stranding(Check):
     def uncordoned(self, rollout: Rollout, host: Host, change: Change) -> Problems:
         half_done = [name for cr, name in host.unfinished if cr == rollout.name and name in rollout.wanted]
         has_run = change.ran_at > change.started_at and rollout.selects(host) and not rollout.deleting
-        if half_done and has_run and self.record.sees(max(rollout.edited_at, host.disturbed_at)):
+        if (
+            half_done
+            and has_run
+            and not change.accepted
+            and self.record.sees(max(rollout.edited_at, host.disturbed_at))
+        ):
             yield f"GUA-6 half-changed: {host.name} is uncordoned in the middle of {half_done[0]}"
 
     def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:
@@ -74,7 +79,9 @@ class Stranding(Check):
     def revised(self, rollout: Rollout) -> Problems:
         record, reached = self.record, self._reached.get(rollout)
         waits = reached and closed(record.policies.values(), record.now) and not any(record.changes())
-        self._passed_over[rollout] = set(record.nodes()) - reached if waits else set()
+        self._passed_over[rollout] = (
+            set(record.nodes()) - reached if waits and "Waiting" in rollout.conditions else set()
+        )
         self._reached[rollout] = set()
         return ()
 
