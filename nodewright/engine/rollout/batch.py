@@ -78,6 +78,8 @@ class Result:
     urgent: bool
     admitted: Sequence[str] = ()
     """The nodes that join, resume, or are admitted again."""
+    used_up: Reason | None = None
+    """Set if out-of-service nodes leave no budget for a candidate, even one that waits for something else first."""
 
 
 class Admitting(Protocol):
@@ -310,7 +312,16 @@ class Batch:
             self.decisions[node.name] = Decision(Role.WAITING, None, turns.get(node.name) or _not_now(node) or closed)
         admitted = [name for name, each in self.decisions.items() if each.admitted]
         under_way = self.slots - self._left
-        return Result(self.decisions, self.shared, self.picked, self.state, under_way, self._evaluated, admitted)
+        return Result(
+            self.decisions, self.shared, self.picked, self.state, under_way, self._evaluated, admitted, self._starves()
+        )
+
+    def _starves(self) -> Reason | None:
+        reason = self._used_up()
+        if reason is None or reason.code is not Code.BUDGET_USED_UP:
+            return None
+        exempt = {*self.out_of_service, *self.picks, *self._common.new}
+        return None if all(each.nodes.keys() <= exempt for each in self.members.candidates) else reason
 
     def _pass_soaking_nodes(self) -> None:
         """Let new nodes use the slots of soaking nodes, so that the cluster can grow (GUA-6)."""

@@ -41,6 +41,7 @@ class CompartmentResult:
     state: BatchState
     under_way: int
     facts: Sequence[NodeFacts]
+    used_up: Reason | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from nodewright.engine.status.pass_result import PassResult
 from nodewright.engine.writes.node_status import shut
 from nodewright.model.node_state import Stage
 from nodewright.model.outcome import Mode, NodeOutcome
-from nodewright.model.reason import Code
+from nodewright.model.reason import Code, Reason
 
 _UNINSTALLS = frozenset(stage.value for stage in Stage if stage.is_uninstall)
 
@@ -62,13 +62,21 @@ def stalled_condition(result: PassResult, *, malformed: list[str], stopped: str)
     return None if result.cr_status is Status.COMPLETE else _without_configmaps(result)
 
 
+def _used_up(result: PassResult) -> set[Reason]:
+    """Return the budgets that are used up. A node's own reason does not show that while a window is closed."""
+    found = {each.used_up for each in result.compartments if each.used_up is not None}
+    if result.outcomes.reasons[Code.BUDGET_USED_UP]:
+        found |= {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
+    return found
+
+
 def _budget_used_up(result: PassResult) -> str:
     """Describe the failed nodes that have used up the budget, or return "" if there are none (SAF-3).
 
     A node that is only tainted after its reboot does not stall the rollout, because start-up taints are removed
     automatically.
     """
-    if not result.outcomes.reasons[Code.BUDGET_USED_UP]:
+    if not (reasons := _used_up(result)):
         return ""
     failed = sorted(
         name
@@ -77,7 +85,6 @@ def _budget_used_up(result: PassResult) -> str:
     )
     if not failed:
         return ""
-    reasons = {o.reason for o in result.outcomes.values() if o.reason and o.reason.code is Code.BUDGET_USED_UP}
     sentences = [
         *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
         *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
@@ -89,7 +96,7 @@ def _budget_used_up(result: PassResult) -> str:
 
 def _blocked_nodes(result: PassResult) -> Wanted | None:
     """Return `Stalled` if unproven nodes that cannot continue have held the rollout for a stage timeout (GUA-1)."""
-    if not result.outcomes.reasons[Code.BUDGET_USED_UP] and result.cr_status is not Status.BLOCKED:
+    if result.cr_status is not Status.BLOCKED and not _used_up(result):
         return None
     blocked = {
         name: reason

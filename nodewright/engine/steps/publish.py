@@ -89,7 +89,13 @@ def pass_result(
         facts=dict(facts),
         outcomes=outcomes,
         compartments=tuple(
-            CompartmentResult(compartment, states[name], decided.results[name].under_way, decided.labelled[name])
+            CompartmentResult(
+                compartment,
+                states[name],
+                decided.results[name].under_way,
+                decided.labelled[name],
+                decided.results[name].used_up,
+            )
             for name, compartment in decided.layout.compartments.items()
         ),
         rollout=number,

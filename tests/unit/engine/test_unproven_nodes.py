@@ -2,6 +2,7 @@
 
 import pytest
 
+from nodewright.model.times import rfc3339
 from tests.unit.engine.guarded_world import BROKEN, MARKED, POOL, REBOOTS, Guarded
 from tests.unit.engine.health_world import DRAINS
 
@@ -19,6 +20,28 @@ def test_a_tainted_node_keeps_its_place_and_stalls_the_rollout_after_a_stage_tim
     world.taint("a")
     world.run()
     assert world.ran("config") == "abcd"
+
+
+@pytest.mark.parametrize("hold", ["freeze", "window", "policy"])
+@pytest.mark.parametrize(("harm", "reason"), [("fail", "StageFailed"), ("hang", "TaintNotTolerable")])
+def test_a_budget_that_is_used_up_stalls_the_rollout_whatever_else_the_nodes_wait_for(harm, reason, hold):
+    """GUA-7, SAF-3: the alert does not resolve when the window closes."""
+    world = Guarded()
+    world.outcomes["a:driver-1.0.0:apply"] = harm
+    world.plain()
+    if harm == "hang":
+        world.taint("a", BROKEN)
+        world.release()
+    world.wait(3700)
+    assert world.says("Stalled") == reason
+    if hold == "freeze":
+        world.freeze()
+    elif hold == "window":
+        world.maintain(windows=[{"start": rfc3339(world.now + 7200)[11:16], "duration": "1h"}])
+    else:
+        world.maintain(maxUnavailable={"count": 1})
+    world.wait(60)
+    assert (set(world.ran()), world.says("Stalled")) == ({"a"}, reason)
 
 
 @pytest.mark.parametrize("moment", ["apply", "verifying", "soaking"])
