@@ -254,6 +254,7 @@ HISTORY: Final = f"{PREFIX}history"
 """On a ControllerRevision: what happened to the revision, as JSON (RBK-2)."""
 NODE_UID: Final = f"{PREFIX}node-uid"
 BOOT_ID: Final = f"{PREFIX}boot-id"
+AGENT_OVERRIDE: Final = f"{PREFIX}agent-image-override"
 UNPROVEN_FAILURES: Final = f"{PREFIX}unproven-failures"
 TRACEPARENT: Final = f"{PREFIX}traceparent"
 

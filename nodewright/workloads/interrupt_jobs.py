@@ -96,6 +96,8 @@ def interrupt_job(
     boot_id = node.status.node_info.boot_id
     if interrupt.type is InterruptType.REBOOT:
         annotations[keys.BOOT_ID] = boot_id
+        if package.agent_image_override:
+            annotations[keys.AGENT_OVERRIDE] = package.agent_image_override
         env += [{"name": "SKYHOOK_BOOT_ID", "value": boot_id}] if boot_id else []
     else:
         annotations[keys.RESTART_ALLOWANCE] = str(settings.backoff_limit)

@@ -42,6 +42,13 @@ def test_the_guarantees_hold_in_a_sample(histories):
     assert_sound(*histories)
 
 
+@pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
+def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
+    """SAF-5, JOB-10."""
+    ended = play(cell)
+    assert (ended.returncode, ended.stdout.count("n0 reboots")) == (0, 1), ended.stdout
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("row", sorted({name.rpartition("/")[0] for name in CELLS}))
 def test_the_guarantees_hold_for_every_event_at_every_moment(row):

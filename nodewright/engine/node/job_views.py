@@ -40,6 +40,8 @@ class JobView(msgspec.Struct, frozen=True, gc=False):
     """The state of an unconfirmed reboot. `follow_reboots` sets it, and changes the conditions of `job` to match."""
     host_down: bool = False
     """The reboot Job is unfinished, and the host has begun to shut down. The Job succeeds after the boot."""
+    same_agent: bool = False
+    """The spec still has the version and the `agentImageOverride` of this reboot Job."""
 
     @property
     def name(self) -> str:
@@ -243,12 +245,10 @@ _decoder = msgspec.json.Decoder(Described)
 def _view(scope: Scope, job: Job, claim: Claim, pods: tuple[Pod, ...]) -> JobView:
     name = scope.labels.get(claim.package)
     evidence = judge(job, pods, interrupt=claim.stage.is_interrupt)
-    if name is not None:
-        newest = pods[-1] if pods else None
-        begun = newest is not None and not (
-            is_refusal(newest) or has_not_begun(newest, interrupt=claim.stage.is_interrupt)
-        )
-        fits = matches(job, scope.spec.packages[name], scope.settings, scope.spec.additional_tolerations, begun=begun)
-    else:
-        fits = claim.stage.is_uninstall  # of the version that the node has
-    return JobView(job, claim, name, fits, evidence, pods)
+    if name is None:  # an uninstall is of the version that the node has
+        return JobView(job, claim, name, claim.stage.is_uninstall, evidence, pods)
+    package, newest = scope.spec.packages[name], pods[-1] if pods else None
+    begun = newest is not None and not (is_refusal(newest) or has_not_begun(newest, interrupt=claim.stage.is_interrupt))
+    fits = matches(job, package, scope.settings, scope.spec.additional_tolerations, begun=begun)
+    same_agent = job.metadata.annotations.get(keys.AGENT_OVERRIDE, "") == (package.agent_image_override or "")
+    return JobView(job, claim, name, fits, evidence, pods, same_agent=same_agent)

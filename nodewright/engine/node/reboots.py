@@ -73,8 +73,9 @@ def _follow(node: Node, entries: NodeState, view: JobView, *, overdue: bool) -> 
         is_late = back is not None and (overdue or back >= deadline)
         return _shown_as(view, Verdict.COMPLETE, None, Condition("Complete", "True")) if is_late else view
     if view.evidence.verdict is Verdict.RUNNING and _is_going_down(node, view):
+        is_kept = view.matches or view.same_agent  # a replacement would reboot the host again
         # The copy of the Job keeps `view_jobs` from reusing this view, which depends on the Node.
-        return msgspec.structs.replace(view, job=msgspec.structs.replace(job), host_down=True)
+        return msgspec.structs.replace(view, job=msgspec.structs.replace(job), host_down=True, matches=is_kept)
     is_open = any(speaks_for(view, entry) and entry.state is not State.COMPLETE for entry in entries.values())
     if view.evidence.verdict is not Verdict.COMPLETE or back is not None or not is_open:
         return view

@@ -70,6 +70,32 @@ def test_an_edit_during_the_shutdown_does_not_ask_for_a_second_reboot(edit):
     assert (world.status("n1"), [what for what, _ in world.started].count(REBOOT)) == ("complete", 1)
 
 
+@pytest.mark.parametrize("agent", [{}, {"agentImageOverride": "agent:2"}])
+@pytest.mark.parametrize(
+    ("edit", "is_kept"),
+    [
+        ({"image": "ghcr.io/x/other"}, True),
+        ({"env": [{"name": "LEVEL", "value": "2"}]}, True),
+        ({"resources": {"cpuRequest": "1", "cpuLimit": "1", "memoryRequest": "1Gi", "memoryLimit": "1Gi"}}, True),
+        ({"agentImageOverride": "agent:3"}, False),
+    ],
+)
+def test_only_another_agent_replaces_an_unfinished_reboot_whose_host_is_down(edit, is_kept, agent):
+    """SAF-5, JOB-10: on a real host the Job succeeds after the boot, and a new Job would reboot it again."""
+    world = World("n1")
+    world.boot("n1", "old")
+    world.outcomes[REBOOT] = "hang"
+    world.cr(packages=kernel(**agent))
+    world.run()
+    world.boot("n1", "old", ready="Unknown")
+    world.cr(packages={"kernel": kernel(**agent)["kernel"] | edit})
+    later(world, 10)
+    world.boot("n1", "new")
+    world.outcomes.clear()
+    later(world, 10)
+    assert [what for what, _ in world.started].count(REBOOT) == (1 if is_kept else 2)
+
+
 TOOLS = {"tools": package()}
 EDITS = {
     "higher version": (kernel(), kernel("2.0.0")),
