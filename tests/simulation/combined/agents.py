@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from controller_runtime.testing.rules import Kind, Outcome, Step
 from nodewright.agent.declared.contract import VARIABLE
 from nodewright.agent.report import LONGEST_MESSAGE, NEEDS_INTERRUPT, Change, Report
-from tests.simulation.combined.judge.record import Host
+from tests.simulation.combined.judge.record import Content, Host
 from tests.simulation.combined.scenario import MAIN, Spec
 from tests.simulation.operators import NAMESPACE
 
@@ -20,6 +20,8 @@ class Agents:
     def __init__(self, world: "CombinedWorld") -> None:
         self._world, self._record = world, world.record
         self._files: dict[Host, dict[str, str]] = {}
+        self._seen_right: dict[Host, Content | None] = {}
+        """What the last inspection found live. Such a node is no canary, even if it drifts before its stage (INS-7)."""
         self.declined: set[Host] = set()
         """The hosts whose running stage will ask for the interrupt."""
 
@@ -39,6 +41,7 @@ class Agents:
             self._files.pop(host, None)
         elif step.stage == "inspect" and (wanted := rollout.wanted.get("driver")):
             changes = [Change(each, interrupt=each != "sysctl") for each in sorted(self._differs(host, wanted.version))]
+            self._seen_right[host] = None if changes else wanted
             message = Report("differs", changes).encoded(LONGEST_MESSAGE)
             return Outcome(kind=Kind.FAIL, exit_code=1, message=message, seconds=5.0) if changes else None
         elif step.stage == "config" and (assignment := self.assignment(step.job)):
@@ -56,7 +59,8 @@ class Agents:
             self.declined.add(host)
             return Outcome(kind=Kind.FAIL, exit_code=NEEDS_INTERRUPT)
         if change := host.changes.get(MAIN):
-            change.was_right = not items
+            wanted = self._record.rollouts[MAIN].wanted.get("driver")
+            change.was_right = not items or (items == {"sysctl"} and self._seen_right.get(host) == wanted)
         if "file" in items:
             self._files[host] = self._record.config_of(*_DRIVER, version)
             host.pending[_DRIVER] = assignment["interrupt"] or "reboot"
