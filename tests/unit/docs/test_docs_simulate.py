@@ -32,6 +32,17 @@ _PODS = {
 }
 
 
+_ROLLS_BACK = """
+kind: NodeWright
+apiVersion: nodewright.nvidia.com/v1alpha1
+metadata: {name: gpu-driver}
+spec:
+  interruptionBudget: {count: 1}
+  health: {onHalt: Rollback}
+  packages: {driver: {version: VERSION, image: example.com/driver, interrupt: {type: reboot}}}
+"""
+
+
 def shown() -> list[str]:
     lines = [line for path in PAGES for body in blocks(path.read_text("utf-8"), "sh") for line in body.splitlines()]
     return sorted({line for line in lines if " simulate " in line})
@@ -49,6 +60,8 @@ def simulated(line: str, folder: Path) -> "subprocess.CompletedProcess[str]":
     if "demo.yaml" in words:
         written = subprocess.check_output([sys.executable, "-m", "nodewright", "init"], timeout=120)
         (folder / "demo.yaml").write_bytes(written)
+    for name, version in (("good", "1.0.0"), ("bad", "2.0.0")):
+        (folder / f"{name}.yaml").write_text(_ROLLS_BACK.replace("VERSION", version), encoding="utf-8")
     if "next.yaml" in line:
         _make_next(folder)
     return subprocess.run(
@@ -74,7 +87,8 @@ def test_a_simulation_that_is_shown_comes_to_its_end(line: str, tmp_path: Path) 
     """With `--fail` some node fails, and the exit code says so; without, all is complete."""
     done = simulated(line, tmp_path)
     assert done.returncode == (1 if "--fail" in line else 0), done.stdout + done.stderr
-    assert re.search(r"\d+ erroring" if "--fail" in line else r"\d+ complete", done.stdout), done.stdout
+    ending = "rolled back" if "bad.yaml" in line else r"\d+ erroring" if "--fail" in line else r"\d+ complete"
+    assert re.search(ending, done.stdout), done.stdout
     if "--report" in line:
         assert (tmp_path / "rollout.html").read_text("utf-8").startswith("<!doctype html>")
 
