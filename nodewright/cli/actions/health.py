@@ -59,7 +59,7 @@ async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: boo
         return accepted if state.is_checked or state.phase is Phase.FAILED or is_blocked else None
 
     planned = await _changes(session, name, wanted, passed, "accepted", "is not verifying, soaking or failed")
-    question = f"Accept {counted(len(planned), 'node')} as healthy, and return them to service?"
+    question = f"Accept {counted(len(planned), 'node')} as healthy, and return to service those with no stage left?"
     return await changes.carry_out(session, planned, question=question, yes=yes)
 
 
