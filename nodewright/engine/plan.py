@@ -138,7 +138,7 @@ class Engine:
             events=announce(self._cache.reported(snapshot.cr), result),
             wake_at=min((moment for moment in deadlines if moment is not None), default=None),
             shares=nodes.shares,
-            drains=writes.drains | batches.watched | holds.deferrals.watched,
+            drains=writes.drains | batches.watched | pulls.watched | holds.deferrals.watched,
             deferrals=holds.deferrals,
             config_held=config_held(result),
             outcomes=writes.outcomes,

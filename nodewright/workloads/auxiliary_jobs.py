@@ -48,11 +48,15 @@ def auxiliary_job(
     )
 
 
+def is_critical(settings: PlanSettings) -> bool:
+    """Whether package pods have a priority class for which a kubelet evicts other pods."""
+    return settings.package_priority_class_name.startswith("system-")
+
+
 def resources_of(settings: PlanSettings, limits: Mapping[str, Any]) -> dict[str, Any]:
     """Return explicit resources, because the defaults of a LimitRange may not fit on a node that is not drained.
 
     A kubelet evicts workloads to fit the requests of a system-critical pod, so such a pod requests nothing.
     """
-    is_critical = settings.package_priority_class_name.startswith("system-")
-    requests = {"cpu": "0", "memory": "0"} if is_critical else {"cpu": "10m", "memory": "16Mi"}
+    requests = {"cpu": "0", "memory": "0"} if is_critical(settings) else {"cpu": "10m", "memory": "16Mi"}
     return {"requests": requests, "limits": limits}

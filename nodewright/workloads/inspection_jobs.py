@@ -14,7 +14,7 @@ from nodewright.model.inspection import DEADLINE_SECONDS, container_name
 from nodewright.model.node_state import Entry, Stage
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR, PlanSettings
-from nodewright.workloads.auxiliary_jobs import auxiliary_job, resources_of
+from nodewright.workloads.auxiliary_jobs import auxiliary_job, is_critical, resources_of
 from nodewright.workloads.jobs import stage_job, stage_timeout
 
 _DEFAULTS: Final = report.Options()
@@ -44,6 +44,8 @@ def inspection_job(
     options: report.Options = _DEFAULTS,
 ) -> dict[str, Any]:
     """Return the Job. Its packages are inspected side by side, so a check that hangs costs only its own result."""
+    if is_critical(settings):  # looking at a full node must not cost it a workload
+        settings = replace(settings, package_priority_class_name="")
     options = replace(options, limit=min(options.limit, _MESSAGE_BYTES // (2 * len(subjects))))
     pods = [_pod(cr, node, each, settings, crs, options) for each in subjects]
     lists = {key: [item for each in pods for item in each[key]] for key in ("initContainers", "containers", "volumes")}

@@ -3,10 +3,25 @@
 import json
 import secrets
 import time
+from contextlib import contextmanager
+from functools import partial
 
 from tests.kubelets.world import World
 
 KEY = "nodewright.nvidia.com"
+
+
+@contextmanager
+def closed_window(world: World):
+    """Separates the pull from the cordon."""
+    start = f"{(time.gmtime().tm_hour + 12) % 24:02}:00"
+    policy = {"apiVersion": f"{KEY}/v1alpha1", "kind": "MaintenancePolicy", "metadata": {"name": "closed"}}
+    policy["spec"] = {"windows": [{"start": start, "duration": "1h"}]}
+    world.cluster.kubectl("create", "-f", "-", stdin=json.dumps(policy))
+    try:
+        yield
+    finally:
+        world.cluster.kubectl("delete", "maintenancepolicy", "closed")
 
 
 def test_a_missing_image_cordons_no_node_and_is_on_the_host_before_the_cordon(world: World) -> None:
@@ -32,19 +47,48 @@ def test_a_missing_image_cordons_no_node_and_is_on_the_host_before_the_cordon(wo
     assert image in world.plugin("explain", "early")
     assert is_untouched()
 
-    # A closed window separates the pull from the cordon.
-    start = f"{(time.gmtime().tm_hour + 12) % 24:02}:00"
-    policy = {"apiVersion": f"{KEY}/v1alpha1", "kind": "MaintenancePolicy", "metadata": {"name": "closed"}}
-    policy["spec"] = {"windows": [{"start": start, "duration": "1h"}]}
-    world.cluster.kubectl("create", "-f", "-", stdin=json.dumps(policy))
-    try:
+    with closed_window(world):
         world.images.package(package, "0.1.0")
         world.wait("the pull", lambda: annotation("pull") and "failures" not in annotation("pull"), within=240)
         on_host = host.run("ctr", "--namespace=k8s.io", "images", "list", "--quiet").split()
         assert {image, world.agent} <= set(on_host)
         assert is_untouched()
         assert not host.exists("/var/lib/skyhook/early")
-    finally:
-        world.cluster.kubectl("delete", "maintenancepolicy", "closed")
     world.wait_complete("early")
     world.delete("early")
+
+
+def test_a_critical_pull_or_inspection_evicts_nothing_from_a_node_at_its_pod_limit(world: World) -> None:
+    """CON-25a, GUA-2: a kubelet makes room for a system-critical pod, and asks no PodDisruptionBudget."""
+    host, file = world.hosts[0], "/etc/kubernetes/kubelet.json"
+    packages = {"tuning": {"version": "0.1.0", "image": world.images.name("tuning"), "interrupt": {"type": "noop"}}}
+    packages["motd"] = {"version": "1.0.0", "host": {"files": [{"path": "/etc/full", "content": "a"}]}}
+    packages["motd"] |= {"interrupt": {"type": "noop"}, "interruptPolicy": "IfNeeded"}
+    world.images.package("tuning", "0.1.0")
+
+    def limit_pods(count: int, **settings: str) -> None:
+        config = json.dumps(json.loads(host.read(file)) | {"maxPods": count})
+        host.run("/bin/sh", "-c", f'printf %s "$0" >{file}', config)
+        host.kill_service("kubelet")
+        world.stop_operator()
+        world.start_operator(**settings)
+        world.wait("the limit", lambda: world.get("node", host.name)["status"]["allocatable"]["pods"] == str(count))
+
+    def has_result(kind: str) -> bool:
+        return f"{KEY}/{kind}_full" in world.get("node", host.name)["metadata"]["annotations"]
+
+    limit_pods(1, PACKAGE_PRIORITY_CLASS_NAME="system-node-critical")
+    try:
+        world.run_workload("training", host)
+        for kind, name in (("pull", "tuning"), ("inspect", "motd")):
+            with closed_window(world):
+                world.apply("full", nodes=[host], packages={name: packages[name]}, prePullImages=kind == "pull")
+                try:
+                    world.wait(f"the result of {kind}", partial(has_result, kind))
+                    status = world.get("pod", "training")["status"]
+                    assert (status["phase"], status.get("reason")) == ("Running", None)
+                finally:
+                    world.delete("full")
+    finally:
+        world.cluster.kubectl("delete", "pod", "training", "--ignore-not-found")
+        limit_pods(110)

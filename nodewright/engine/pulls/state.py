@@ -70,6 +70,10 @@ class Pull:
         moment = seconds(self.stored.time) if self.stored is not None else 0.0
         return moment if moment <= now else 0.0
 
+    def skipped(self, reason: str, now: float) -> PullResult:
+        """Return the result for a node that has no room for the pull's pod."""
+        return PullResult(tuple(sorted(self.images)), rfc3339(now), message=f"skipped: {reason}")
+
     def job_name(self, cr: str) -> str:
         """The name of the current attempt's Job."""
         return pull_job_name(cr, self.node.node, self.images, self.failures)
@@ -143,7 +147,7 @@ def _judge(scope: Scope, each: Pull, job: Job, pods: Sequence[Pod], now: float) 
         each.result = PullResult(images, rfc3339(now))
         return
     if rejected := next(filter(is_refusal, pods), None):  # a full node has room for the stage after its drain (GUA-6)
-        each.result = PullResult(images, rfc3339(now), message=f"skipped: {rejected.status.reason}")
+        each.result = each.skipped(rejected.status.reason, now)
         return
     failure = _failure(each, job, pods)
     if not failure:

@@ -20,6 +20,8 @@ class AuxiliaryWrites:
     plans: Mapping[str, NodePlan] = field(default_factory=dict)
     warnings: Sequence[StageWarning] = ()
     deadlines: Sequence[float] = ()
+    watched: frozenset[str] = frozenset()
+    """The nodes whose pods the next reconcile needs."""
 
     def merged(self, plans: tuple[NodePlan, ...]) -> tuple[NodePlan, ...]:
         """Return `plans` with these writes merged in, because a node has only one plan per reconcile."""

@@ -18,6 +18,7 @@ from nodewright.model import pull
 from nodewright.model.node_plan import JobCreate, NodePatch, NodePlan
 from nodewright.model.reason import Code
 from nodewright.model.write_key import job_key, node_key
+from nodewright.workloads.auxiliary_jobs import is_critical
 from nodewright.workloads.pull_jobs import pull_job
 
 MOST_FAILURES: Final = 20
@@ -36,15 +37,18 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
         return AuxiliaryWrites(by_node(situation, deletes))
     deadlines = [each.deadline for each in pulls.nodes.values() if each.deadline is not None]
     writes = [_result(situation, each, each.result) for each in pulls.nodes.values() if each.result is not None]
+    due: list[Pull] = []
     if pulls.may_start and not decided.starting:
-        writes += [_start(situation, each) for each in islice(_next(situation, holds, pulls, decided), cache.limit)]
+        due = list(islice(_next(situation, holds, pulls, decided), cache.limit))
+        writes += [plan for each in due if (plan := _start(situation, each)) is not None]
         deadlines += _retries(situation, pulls)
     warnings = [
         StageWarning(Code.IMAGE_PULL, keys.PULL_STAGE, name, each.failure, 0.0)
         for name, each in sorted(pulls.nodes.items())
         if each.failure
     ]
-    return AuxiliaryWrites(by_node(situation, (*deletes, *writes)), warnings, deadlines)
+    watched = frozenset(each.node.name for each in due if is_critical(situation.scope.settings))
+    return AuxiliaryWrites(by_node(situation, (*deletes, *writes)), warnings, deadlines, watched)
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:
@@ -115,8 +119,15 @@ def _retries(situation: Situation, pulls: Pulls) -> list[float]:
     return [moment for moment in moments if moment > now]
 
 
-def _start(situation: Situation, each: Pull) -> NodePlan:
+def _start(situation: Situation, each: Pull) -> NodePlan | None:
+    """Start the pull, unless the kubelet would evict a workload for it (CON-25a). None until that is known."""
     name, node = each.job_name(situation.scope.name), each.node.node
+    if is_critical(situation.scope.settings):
+        if (pods := situation.snapshot.objects.workload_pods(node.name)) is None:
+            return None
+        limit = node.status.allocatable.get("pods", "")
+        if limit.isdecimal() and sum(not pod.finished for pod in pods) >= int(limit):
+            return _result(situation, each, each.skipped("OutOfpods", situation.now))
     body = pull_job(name, situation.snapshot.cr, node, each.images, situation.scope.settings)
     return NodePlan(node, creates=(JobCreate(name, body, "", keys.PULL_STAGE, ""),))
 

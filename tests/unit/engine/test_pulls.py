@@ -3,6 +3,7 @@
 import dataclasses
 
 import pytest
+from msgspec import structs
 
 from nodewright.api import keys
 from nodewright.engine.plan import Engine
@@ -10,7 +11,7 @@ from nodewright.engine.steps.pulls import MOST_FAILURES
 from nodewright.model.snapshot import UNKNOWN_AGENT_IMAGE, Answer
 from nodewright.model.write_key import job_key
 from tests.unit.engine.pulling import fail_pull, pull_of, pulling
-from tests.unit.engine.world import CR_NAME, World, package
+from tests.unit.engine.world import CR_NAME, SETTINGS, World, package
 
 KEY = keys.pull_key(CR_NAME)
 
@@ -249,3 +250,19 @@ def test_a_malformed_or_incomplete_result_proves_nothing(text):
     world.annotate("n1", **{KEY: text})
     world.settle()
     assert (list(pulling(world)), cordoned(world)) == (["n1"], [])
+
+
+@pytest.mark.parametrize(("phase", "expected"), [("Running", []), ("Succeeded", ["n1"])])
+def test_a_critical_pull_is_skipped_on_a_node_at_its_pod_limit(phase, expected):
+    """CON-25a, GUA-2: the kubelet would evict a workload for it."""
+    world = World("n1", settings=dataclasses.replace(SETTINGS, package_priority_class_name="system-node-critical"))
+    node = world.nodes["n1"]
+    world.nodes["n1"] = structs.replace(node, status=structs.replace(node.status, allocatable={"pods": "1"}))
+    world.add_pod("n1", "training", phase=phase)
+    world.cr(**spec())
+    world.pods_unknown = True
+    world.run()
+    assert (world.started, world.plan().drains) == ([], {"n1"})
+    world.pods_unknown = False
+    world.run()
+    assert (pulled(world), world.status("n1")) == (expected, "complete")

@@ -8,6 +8,7 @@ from nodewright.api.nodewright import InterruptType
 from nodewright.model.node_state import Stage
 from nodewright.operator.settings import Settings
 from nodewright.workloads.inputs import inputs_of, matches
+from nodewright.workloads.inspection_jobs import Subject, inspection_job
 from nodewright.workloads.jobs import stage_job
 from nodewright.workloads.pull_jobs import pull_job
 from tests.unit.workloads import test_interrupt_job
@@ -40,6 +41,13 @@ def test_a_critical_pull_pod_requests_nothing_that_a_kubelet_would_evict_workloa
     settings = dataclasses.replace(SETTINGS, package_priority_class_name="system-node-critical")
     (container,) = pull_job("pull", make_cr(), node, {"a:1": ""}, settings)["spec"]["template"]["spec"]["containers"]
     assert container["resources"]["requests"] == {"cpu": "0", "memory": "0"}
+
+
+@pytest.mark.parametrize(("name", "expected"), [("high", "high"), ("system-node-critical", None)])
+def test_an_inspection_gets_no_class_that_a_kubelet_would_evict_workloads_for(name, expected, make_cr, entry, node):
+    settings, cr = dataclasses.replace(SETTINGS, package_priority_class_name=name), make_cr()
+    job = inspection_job("look", cr, node, [Subject(cr.spec.packages["tuning"], entry, {})], settings)
+    assert job["spec"]["template"]["spec"].get("priorityClassName") == expected
 
 
 def test_unset_they_leave_the_hash_that_earlier_releases_wrote():
