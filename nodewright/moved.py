@@ -170,6 +170,7 @@ MOVED = {
     "nodewright.operator.node_writes": "nodewright.operator.writes.node_writes",
     "nodewright.operator.passes": "nodewright.operator.reconcile",
     "nodewright.operator.published": "nodewright.operator.caches.stored_status",
+    "nodewright.operator.reconcile.triggers:node_matters": "nodewright.operator.reconcile.node_changes:node_matters",
     "nodewright.operator.reconciler": "nodewright.operator.reconcile.reconciler",
     "nodewright.operator.resources": "nodewright.operator.caches.api_resources",
     "nodewright.operator.retention": "nodewright.operator.writes.job_retention",

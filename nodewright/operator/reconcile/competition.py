@@ -27,7 +27,8 @@ from nodewright.model.plan import FinalizerChange, Plan
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import CR
 from nodewright.operator.caches.informers import Stores
-from nodewright.operator.reconcile.triggers import is_status_only, node_matters
+from nodewright.operator.reconcile.node_changes import node_matters
+from nodewright.operator.reconcile.triggers import is_status_only
 from nodewright.operator.writes.node_sequence import Admit
 from nodewright.operator.writes.observed_writes import is_refusal
 from nodewright.operator.writes.write_memory import Enqueue

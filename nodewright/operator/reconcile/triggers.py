@@ -4,22 +4,16 @@ If a trigger is missed, the periodic reconcile sees the change within DEFAULT_IN
 reconcile that plans nothing.
 """
 
-from collections.abc import Callable, Collection, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import Any, Final
 
 from controller_runtime.cache import Change
 from controller_runtime.controller import Controller
 from nodewright.api import keys
-from nodewright.api.nodewright import Sequencing
-from nodewright.api.status import Status
-from nodewright.engine.disruption.gate import holds_others
 from nodewright.engine.node.evidence import has_run
-from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, seen_by_others, sort_key
-from nodewright.model import node_state
-from nodewright.model.health import health_of
+from nodewright.engine.rollout.predecessors import seen_by_others
 from nodewright.model.objects import (
     ConfigMap,
-    ContainerState,
     DeploymentPolicyObject,
     Job,
     MaintenancePolicyObject,
@@ -30,16 +24,18 @@ from nodewright.model.objects import (
 )
 from nodewright.model.revisions import Revision
 from nodewright.model.snapshot import CR
-from nodewright.model.wait import wait_of
 from nodewright.operator.caches.informers import BY_CR_AND_NODE, Stores, by_cr, by_cr_and_node, by_meta_label, by_node
 from nodewright.operator.caches.snapshots import Catalog
-from nodewright.operator.reconcile.bystanders import bystanders
+from nodewright.operator.reconcile.job_changes import job_gives_way, job_is_over, job_is_urgent, pod_is_urgent
+from nodewright.operator.reconcile.node_changes import (
+    checking,
+    concerned_by_change,
+    concerned_by_node,
+    stage_began,
+)
 
 UNHURRIED_SECONDS: Final = 3.0
 """The delay of a reconcile after a change that only shows progress."""
-_READY: Final = "Ready"
-_VERDICTS: Final = ("Complete", "Failed", "FailureTarget")
-_STARTING: Final = ("", "PodInitializing", "ContainerCreating")
 
 
 def register(
@@ -157,204 +153,7 @@ def users_of(policy: DeploymentPolicyObject, crs: Iterable[CR]) -> list[str]:
     return [cr.name for cr in crs if cr.spec is not None and cr.spec.deployment_policy == name]
 
 
-# --- nodes ------------------------------------------------------------------------------------------------------------
-
-
-def node_matters(change: Change[Node]) -> bool:
-    """Whether a node's change can affect a plan.
-
-    Changes to other software's annotations and conditions are ignored, except for the Ready condition.
-    """
-    old, new = change.old, change.new
-    if old is None or new is None:
-        return True
-    return (
-        old.metadata.labels != new.metadata.labels
-        or old.spec != new.spec
-        or old.metadata.deletion_timestamp != new.metadata.deletion_timestamp
-        or old.status.node_info != new.status.node_info
-        or keys.own(old.metadata.annotations) != keys.own(new.metadata.annotations)
-        or _own_conditions(old) != _own_conditions(new)
-    )
-
-
-def _own_conditions(node: Node) -> set[tuple[str, str, str]]:
-    return {
-        (each.type, each.status, each.reason)
-        for each in node.status.conditions
-        if each.type == _READY or each.type.startswith(keys.PREFIX)
-    }
-
-
-def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
-    """Return the NodeWrights that a change of a node affects.
-
-    Most changes are progress updates, which a NodeWright writes about ten times per node. Such an update usually
-    affects only the NodeWright that wrote it.
-    """
-    if not node_matters(change):
-        return []
-    recorders = _recorders(change)
-    known = {cr.name: cr for cr in crs if recorders is not None and cr.name in recorders}
-    if recorders is None or len(known) < len(recorders):
-        seen = (node for node in (change.old, change.new) if node is not None)
-        concerned = {name for node in seen for name in concerned_by_node(node, crs)}
-        has_barrier = any(cr.spec is not None and cr.spec.sequencing is Sequencing.ALL for cr in crs)
-        if change.old is not None and change.new is not None and not has_barrier:
-            concerned -= bystanders(change.old, change.new, crs)
-        return sorted(concerned)
-    return sorted({*known, *(name for cr in known.values() for name in _freed_or_held(cr, change, crs))})
-
-
-def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list[str]:
-    """Return the NodeWrights that are checking the node's health (HLT-3).
-
-    The result is empty unless the node's status or the operator's annotations changed.
-    """
-    old, new = change.old, change.new
-    if old is None or new is None:
-        return []
-    annotations = new.metadata.annotations
-    names = [key.removeprefix(keys.HEALTH_PREFIX) for key in annotations if key.startswith(keys.HEALTH_PREFIX)]
-    if not names or (old.status == new.status and keys.own(old.metadata.annotations) == keys.own(annotations)):
-        return []
-    return [name for name in names if cr_named(name) and (health := health_of(name, new)) and health.is_checked]
-
-
-def stage_began(change: Change[Node]) -> bool:
-    """Whether the only change to the node is that its node state now records the start of a stage.
-
-    No immediate reconcile is needed, because the reconcile that recorded the start also creates the stage's Job
-    (LIF-12).
-    """
-    old, new = change.old, change.new
-    if old is None or new is None or not _differs_in_records_only(old, new):
-        return False
-    if old.metadata.labels != new.metadata.labels or _own_conditions(old) != _own_conditions(new):
-        return False
-    before, after = keys.own(old.metadata.annotations), keys.own(new.metadata.annotations)
-    changed = {key for key, _ in before.items() ^ after.items() if not key.startswith(keys.HISTORY_PREFIX)}
-    return bool(changed) and all(
-        key.startswith(keys.NODE_STATE_PREFIX) and _only_begun(before.get(key), after.get(key)) for key in changed
-    )
-
-
-def _only_begun(before: str | None, after: str | None) -> bool:
-    """Whether every changed node state entry now shows a started stage, and none of them was complete before."""
-    old, new = node_state.parse(before), node_state.parse(after)
-    if isinstance(old, node_state.Malformed) or isinstance(new, node_state.Malformed) or not old.keys() <= new.keys():
-        return False
-    for key, entry in new.items():
-        was = old.get(key)
-        if entry != was and not (
-            entry.state is node_state.State.IN_PROGRESS
-            and entry.run
-            and (was is None or was.state is not node_state.State.COMPLETE)
-        ):
-            return False
-    return True
-
-
-def _recorders(change: Change[Node]) -> set[str] | None:
-    """Return the NodeWrights whose own labels, annotations or conditions on the node changed.
-
-    Return None if anything else changed. That includes a cordon, which affects every NodeWright (INT-3).
-    """
-    old, new = change.old, change.new
-    if old is None or new is None or not _differs_in_records_only(old, new):
-        return None
-    changed = {key for key, _ in old.metadata.annotations.items() ^ new.metadata.annotations.items()}
-    changed |= {key for key, _ in old.metadata.labels.items() ^ new.metadata.labels.items()}
-    recorders = {
-        each[0].removeprefix(keys.PREFIX).rpartition("/")[0] for each in _own_conditions(old) ^ _own_conditions(new)
-    }
-    for key in changed:
-        if key.startswith(keys.PREFIX):
-            prefix = next((each for each in keys.PER_CR_PREFIXES if key.startswith(each)), keys.CORDON_PREFIX)
-            if prefix == keys.CORDON_PREFIX:
-                return None
-            recorders.add(key.removeprefix(prefix))
-    return recorders
-
-
-def _differs_in_records_only(old: Node, new: Node) -> bool:
-    was, now = old.metadata, new.metadata
-    if (was.uid, was.deletion_timestamp, old.spec) != (now.uid, now.deletion_timestamp, new.spec):
-        return False
-    return (was.labels, old.status) == (now.labels, new.status) or _apart_from_records(old) == _apart_from_records(new)
-
-
-def _apart_from_records(node: Node) -> Hashable:
-    """Return the node's labels, system information and readiness, without the labels that NodeWrights write."""
-    meta = node.metadata
-    labels = frozenset(item for item in meta.labels.items() if not item[0].startswith(keys.PER_CR_PREFIXES))
-    ready = tuple(each.status for each in node.status.conditions if each.type == _READY)
-    return (labels, node.status.node_info, ready)
-
-
-def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> Iterable[str]:
-    """Return the NodeWrights to reconcile after the NodeWright `recorder` has updated its progress on the node.
-
-    Other NodeWrights are affected if `recorder` has just completed on the node, or is no longer complete there (ROL-17,
-    RTR-1).
-
-    NodeWrights with no work left on the node are omitted, unless `recorder` has `sequencing: all` or is
-    runtime-required.
-    """
-    old, new, spec = change.old, change.new, recorder.spec
-    if old is None or new is None or spec is None or is_deleting(recorder):
-        return concerned_by_node(new, crs) if new is not None else ()
-    if _stops_holding(recorder.name, old, new):
-        return concerned_by_node(new, crs)
-    if len(crs) == 1 or complete_by_state(recorder.name, spec, old) == complete_by_state(recorder.name, spec, new):
-        return ()
-    if spec.sequencing is Sequencing.ALL or spec.runtime_required:
-        return concerned_by_node(new, crs)
-    concerned = concerned_by_node(new, crs)
-    return (
-        cr.name
-        for cr in crs
-        if cr.name in concerned and (cr.spec is None or is_deleting(cr) or not complete_by_state(cr.name, cr.spec, new))
-    )
-
-
-def _stops_holding(cr: str, old: Node, new: Node) -> bool:
-    """Whether the NodeWright lets later ones finish on the node (GUA-6), or has stopped working there (BUD-6)."""
-    before, after = (node.metadata.annotations.get(keys.status_key(cr)) for node in (old, new))
-    has_stopped = before == Status.IN_PROGRESS and after not in (Status.IN_PROGRESS, Status.COMPLETE)
-    return has_stopped or wait_of(cr, old).yields != wait_of(cr, new).yields
-
-
-def concerned_by_node(node: Node, crs: Collection[CR]) -> set[str]:
-    """Return the NodeWrights that select the node or have an annotation on it.
-
-    If one of these NodeWrights has `sequencing: all`, the result also includes all NodeWrights that run after it
-    (ROL-17).
-    """
-    labels, bearers = node.metadata.labels, _bearers(node)
-    concerned = [
-        cr for cr in crs if cr.name in bearers or (cr.spec is not None and cr.spec.node_selectors.matches(labels))
-    ]
-    names = {cr.name for cr in concerned}
-    first = min(
-        (sort_key(cr) for cr in concerned if cr.spec is not None and cr.spec.sequencing is Sequencing.ALL), default=None
-    )
-    if first is not None:
-        names |= {cr.name for cr in crs if sort_key(cr) > first}
-    return names
-
-
-def _bearers(node: Node) -> set[str]:
-    """Return the names of the NodeWrights that have an annotation on the node."""
-    return {
-        key[len(prefix) :]
-        for key in node.metadata.annotations
-        for prefix in keys.PER_CR_PREFIXES
-        if key.startswith(prefix)
-    }
-
-
-# --- what is in the operator's namespace ------------------------------------------------------------------------------
+# --- nodes, Jobs, pods and ConfigMaps ---------------------------------------------------------------------------------
 
 
 def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog) -> Iterable[str]:
@@ -378,68 +177,6 @@ def _soon(controller: Controller, change: Change[Job] | Change[Pod], trigger: st
     """
     for name in {name: None for item in (change.old, change.new) if item is not None for name in by_cr(item)}:
         controller.queue.add(name, after=UNHURRIED_SECONDS, trigger=trigger)
-
-
-def job_is_urgent(change: Change[Job]) -> bool:
-    """Whether a Job disappeared, ended, failed an attempt, or had its labels or `suspend` changed."""
-    old, new = change.old, change.new
-    if new is None:
-        return True
-    if old is None:
-        return new.finished
-    return _outcome(old) != _outcome(new)
-
-
-def _outcome(job: Job) -> Hashable:
-    # The start of a deletion does not count: the name is not free until the Job is gone (JOB-8).
-    verdicts = frozenset(
-        each.type for each in job.status.conditions if each.status == "True" and each.type in _VERDICTS
-    )
-    return (job.metadata.uid, job.spec.suspend, job.status.failed, verdicts, tuple(sorted(job.metadata.labels.items())))
-
-
-def pod_is_urgent(change: Change[Pod]) -> bool:
-    """Whether a sign of failure in the pod's status appeared, changed or cleared. That needs an immediate reconcile."""
-    return _trouble(change.old) != _trouble(change.new)
-
-
-def _trouble(pod: Pod | None) -> Hashable:
-    """Return the signs of failure in a pod, or None if it is healthy (JOB-5, JOB-14, JOB-15a)."""
-    if pod is None:
-        return None
-    status = pod.status
-    containers = tuple(
-        (each.name, _wrong(each.state), _wrong(each.last_state), each.restart_count)
-        for each in (*status.init_container_statuses, *status.container_statuses)
-        if _wrong(each.state) or _wrong(each.last_state) or each.restart_count
-    )
-    disrupted = any(each.type == "DisruptionTarget" and each.status == "True" for each in status.conditions)
-    if not (containers or disrupted or status.phase == "Failed" or status.reason):
-        return None
-    return (pod.metadata.uid, containers, disrupted, status.phase == "Failed", status.reason)
-
-
-def _wrong(state: ContainerState) -> str:
-    """Return a container's error. It is empty while the container starts or runs, and after it succeeds."""
-    if state.terminated is not None and state.terminated.exit_code != 0:
-        return f"{state.terminated.reason} {state.terminated.exit_code}"
-    if state.waiting is not None and state.waiting.reason not in _STARTING:
-        return state.waiting.reason
-    return ""
-
-
-def job_gives_way(change: Change[Job]) -> bool:
-    """Whether a Job stopped blocking other NodeWrights on its node (INT-11).
-
-    That happens when the Job is deleted, finished, suspended, or between attempts.
-    """
-    return change.new is None or (not holds_others(change.new) and (change.old is None or holds_others(change.old)))
-
-
-def job_is_over(change: Change[Job]) -> bool:
-    """Whether a Job has ended or is gone."""
-    was_over = change.old is not None and change.old.finished
-    return not was_over and (change.new is None or change.new.finished)
 
 
 def _behind_a_deletion(stores: Stores, catalog: Catalog) -> Callable[[Job], Iterable[str]]:

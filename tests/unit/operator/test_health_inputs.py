@@ -8,7 +8,7 @@ import pytest
 from controller_runtime.cache import Change
 from nodewright.api import keys
 from nodewright.model.objects import Node
-from nodewright.operator.reconcile.triggers import checking, node_matters
+from nodewright.operator.reconcile.node_changes import checking, node_matters
 
 
 def node(state: dict | None, *, gpus: str = "8", beat: str = "1", type_: str = "Xid") -> Node:

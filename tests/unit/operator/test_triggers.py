@@ -13,7 +13,7 @@ from nodewright.engine.rollout.predecessors import sort_key
 from nodewright.model.objects import DeploymentPolicyObject, Job, Node, NodeWrightObject, ObjectMeta, Pod
 from nodewright.model.snapshot import CR
 from nodewright.operator.caches import api_resources
-from nodewright.operator.reconcile import triggers
+from nodewright.operator.reconcile import job_changes, node_changes, triggers
 from tests.unit.operator.benchtop import Bench, job_body
 
 
@@ -36,12 +36,12 @@ def nodewright(**meta: Any) -> NodeWrightObject:
 def test_a_node_concerns_the_crs_that_select_it_or_have_a_key_on_it() -> None:
     bearer = node(metadata={"name": "n1", "labels": {"role": "gpu"}, "annotations": {keys.cordon_key("left"): "true"}})
     crs = [cr("selects"), cr("left", role="cpu"), cr("neither", role="cpu")]
-    assert triggers.concerned_by_node(bearer, crs) == {"selects", "left"}
+    assert node_changes.concerned_by_node(bearer, crs) == {"selects", "left"}
 
 
 def test_a_cr_whose_spec_cannot_be_read_is_concerned_only_where_it_has_a_key() -> None:
     broken = CR(meta=ObjectMeta(name="broken"), spec=None)
-    assert triggers.concerned_by_node(node(), [broken]) == set()
+    assert node_changes.concerned_by_node(node(), [broken]) == set()
 
 
 def test_with_sequencing_all_its_successors_are_concerned_by_each_of_its_nodes() -> None:
@@ -51,9 +51,9 @@ def test_with_sequencing_all_its_successors_are_concerned_by_each_of_its_nodes()
         cr("all", priority=100, sequencing="all"),
         cr("after", role="cpu", priority=150),
     ]
-    assert triggers.concerned_by_node(node(), crs) == {"all", "after"}
+    assert node_changes.concerned_by_node(node(), crs) == {"all", "after"}
     equal = [cr("b-all", sequencing="all"), cr("a", role="cpu"), cr("c", role="cpu")]
-    assert triggers.concerned_by_node(node(), equal) == {"b-all", "c"}
+    assert node_changes.concerned_by_node(node(), equal) == {"b-all", "c"}
 
 
 def test_a_cr_whose_spec_cannot_be_read_has_the_default_priority_for_triggers_as_for_the_engine() -> None:
@@ -61,7 +61,7 @@ def test_a_cr_whose_spec_cannot_be_read_has_the_default_priority_for_triggers_as
     broken = CR(meta=ObjectMeta(name="broken"), spec=None)
     assert sort_key(broken) == sort_key(cr("broken"))
     crs = [cr("all", priority=100, sequencing="all"), broken]
-    assert triggers.concerned_by_node(node(), crs) == {"all", "broken"}
+    assert node_changes.concerned_by_node(node(), crs) == {"all", "broken"}
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_a_cr_whose_spec_cannot_be_read_has_the_default_priority_for_triggers_as
     ],
 )
 def test_a_change_that_a_decision_may_depend_on_matters(changed: dict[str, Any]) -> None:
-    assert triggers.node_matters(Change(node(), node(**changed)))
+    assert node_changes.node_matters(Change(node(), node(**changed)))
 
 
 @pytest.mark.parametrize(
@@ -90,12 +90,12 @@ def test_a_change_that_a_decision_may_depend_on_matters(changed: dict[str, Any])
     ],
 )
 def test_heartbeats_and_other_softwares_keys_do_not(changed: dict[str, Any]) -> None:
-    assert not triggers.node_matters(Change(node(), node(**changed)))
+    assert not node_changes.node_matters(Change(node(), node(**changed)))
 
 
 def test_a_node_that_comes_or_goes_matters() -> None:
-    assert triggers.node_matters(Change(None, node()))
-    assert triggers.node_matters(Change(node(), None))
+    assert node_changes.node_matters(Change(None, node()))
+    assert node_changes.node_matters(Change(node(), None))
 
 
 @pytest.mark.parametrize("changed", [{}, {"labels": {"a": "b"}}, {"annotations": {"example.com/seen": "yes"}}])
@@ -185,23 +185,23 @@ def pod(*init: Any, **status: Any) -> Pod:
     ],
 )
 def test_a_job_that_ended_or_failed_an_attempt_is_urgent(ended: dict[str, Any]) -> None:
-    assert triggers.job_is_urgent(Change(job(), job(**ended)))
+    assert job_changes.job_is_urgent(Change(job(), job(**ended)))
 
 
 def test_a_job_that_went_is_urgent_since_its_name_is_free() -> None:
-    assert triggers.job_is_urgent(Change(job(), None))
+    assert job_changes.job_is_urgent(Change(job(), None))
 
 
 def test_a_job_that_was_made_or_started_or_marked_or_begins_to_go_can_wait() -> None:
     labels = {keys.LABEL_NAME: "cr"}
     going = {"name": "j", "uid": "u", "labels": labels, "deletionTimestamp": "2026-01-01T00:00:00Z"}
-    assert not triggers.job_is_urgent(Change(job(), job(metadata=going)))
+    assert not job_changes.job_is_urgent(Change(job(), job(metadata=going)))
     nearly = {"status": {"conditions": [{"type": "SuccessCriteriaMet", "status": "True"}]}}
-    assert not triggers.job_is_urgent(Change(job(), job(**nearly)))
+    assert not job_changes.job_is_urgent(Change(job(), job(**nearly)))
     marked = {"name": "j", "uid": "u", "labels": {keys.LABEL_NAME: "cr"}, "annotations": {keys.STATE_RECORDED: "true"}}
-    assert not triggers.job_is_urgent(Change(None, job()))
-    assert not triggers.job_is_urgent(Change(job(), job(status={"active": 1, "startTime": "2026-01-01T00:00:00Z"})))
-    assert not triggers.job_is_urgent(Change(job(), job(metadata=marked)))
+    assert not job_changes.job_is_urgent(Change(None, job()))
+    assert not job_changes.job_is_urgent(Change(job(), job(status={"active": 1, "startTime": "2026-01-01T00:00:00Z"})))
+    assert not job_changes.job_is_urgent(Change(job(), job(metadata=marked)))
 
 
 def container(**state: Any) -> dict[str, Any]:
@@ -220,9 +220,9 @@ def container(**state: Any) -> dict[str, Any]:
 )
 def test_a_pod_with_trouble_is_urgent_when_it_comes_and_when_it_goes(wrong: Pod) -> None:
     # JOB-5, JOB-14
-    assert triggers.pod_is_urgent(Change(pod(), wrong))
-    assert triggers.pod_is_urgent(Change(wrong, pod()))
-    assert triggers.pod_is_urgent(Change(wrong, None))
+    assert job_changes.pod_is_urgent(Change(pod(), wrong))
+    assert job_changes.pod_is_urgent(Change(wrong, pod()))
+    assert job_changes.pod_is_urgent(Change(wrong, None))
 
 
 def test_a_healthy_pods_way_through_its_containers_can_wait() -> None:
@@ -233,7 +233,7 @@ def test_a_healthy_pods_way_through_its_containers_can_wait() -> None:
         pod(container(terminated={"exitCode": 0, "reason": "Completed"}), phase="Running"),
         pod(container(terminated={"exitCode": 0, "reason": "Completed"}), phase="Succeeded"),
     ]
-    assert not any(triggers.pod_is_urgent(Change(old, new)) for old, new in zip([None, *steps], steps, strict=False))
+    assert not any(job_changes.pod_is_urgent(Change(old, new)) for old, new in zip([None, *steps], steps, strict=False))
 
 
 async def test_progress_asks_for_a_pass_within_three_seconds_and_an_end_at_once(bench: Bench) -> None:
@@ -387,7 +387,7 @@ CRS = [working("a"), working("b"), working("c")]
 )
 def test_records_of_a_cr_at_work_concern_it_alone(changed: Node) -> None:
     """LIF-3: of fifty CRs on a node forty-nine would look at each of its ten writes for nothing."""
-    assert triggers.concerned_by_change(Change(shared("a", "b"), changed), CRS) == ["c"]
+    assert node_changes.concerned_by_change(Change(shared("a", "b"), changed), CRS) == ["c"]
 
 
 def begun(**entries: str) -> Node:
@@ -419,23 +419,23 @@ async def test_that_a_stage_began_can_wait_since_its_job_is_made_with_it(
     bench: Bench, old: Node, new: Node, can_wait: bool
 ) -> None:
     """LIF-3, LIF-12: of a rollout's passes every sixth came of it, and none found anything to do."""
-    assert triggers.stage_began(Change(old, new)) is can_wait
+    assert node_changes.stage_began(Change(old, new)) is can_wait
     cordoned = msgspec.structs.replace(new, spec=msgspec.convert({"unschedulable": True}, type=type(new.spec)))
-    assert not triggers.stage_began(Change(old, cordoned))
-    assert not triggers.stage_began(Change(None, new))
+    assert not node_changes.stage_began(Change(old, cordoned))
+    assert not node_changes.stage_began(Change(None, new))
 
 
 def test_a_cr_that_completes_on_a_node_concerns_those_that_are_not_complete_there() -> None:
     """ROL-17: one of them may have waited for it."""
-    assert triggers.concerned_by_change(Change(shared("a"), shared("a", "b")), CRS) == ["b", "c"]
-    assert triggers.concerned_by_change(Change(shared("a", "b"), shared("a")), CRS) == ["b", "c"]
+    assert node_changes.concerned_by_change(Change(shared("a"), shared("a", "b")), CRS) == ["b", "c"]
+    assert node_changes.concerned_by_change(Change(shared("a", "b"), shared("a")), CRS) == ["b", "c"]
 
 
 @pytest.mark.parametrize("order", [{"sequencing": "all"}, {"runtimeRequired": True}])
 def test_one_that_holds_others_everywhere_concerns_all_when_it_completes(order: dict[str, Any]) -> None:
     """ROL-17, RTR-1."""
     crs = [working("a", **order), working("b"), working("c")]
-    assert triggers.concerned_by_change(Change(shared("b", "c"), shared("a", "b", "c")), crs) == ["a", "b", "c"]
+    assert node_changes.concerned_by_change(Change(shared("b", "c"), shared("a", "b", "c")), crs) == ["a", "b", "c"]
 
 
 @pytest.mark.parametrize(
@@ -451,11 +451,14 @@ def test_one_that_holds_others_everywhere_concerns_all_when_it_completes(order: 
 )
 def test_what_is_said_of_the_node_itself_concerns_every_cr_on_it(changed: Node | None) -> None:
     """INT-3, ROL-1: cordons, taints, labels, readiness; records of a CR that is gone too."""
-    assert triggers.concerned_by_change(Change(shared("a", "b"), changed), CRS) == ["a", "b", "c"]
+    assert node_changes.concerned_by_change(Change(shared("a", "b"), changed), CRS) == ["a", "b", "c"]
 
 
 def test_heartbeats_concern_nobody() -> None:
-    assert triggers.concerned_by_change(Change(shared("a"), shared("a", annotations={"cni/ip": "10.0.0.1"})), CRS) == []
+    assert (
+        node_changes.concerned_by_change(Change(shared("a"), shared("a", annotations={"cni/ip": "10.0.0.1"})), CRS)
+        == []
+    )
 
 
 @pytest.mark.parametrize("failed", [0, 1])
@@ -490,4 +493,4 @@ def test_an_interrupt_wakes_neither_complete_nodewrights_nor_those_behind_it(cha
     statuses = {"a": "complete", "b": "waiting", "c": "in_progress", "d": "waiting", "e": "blocked"}
     meta = {"name": "n1", "annotations": {keys.status_key(name): status for name, status in statuses.items()}}
     change = Change(old=node(metadata=meta), new=node(metadata=meta, **changed))
-    assert triggers.concerned_by_change(change, [cr(name) for name in statuses]) == sorted(["b", "c", "e", *others])
+    assert node_changes.concerned_by_change(change, [cr(name) for name in statuses]) == sorted(["b", "c", "e", *others])
