@@ -3,8 +3,11 @@
 import asyncio
 import json
 
+import pytest
+
 from tests.cluster.plugin import run_plugin
 from tests.cluster.scenario import Scenario, package, scenario
+from tests.cluster.test_kubectl_plugin import NAMESPACE, person
 from tests.unit.host.trees import manifest
 
 HOST = {"version": "1.0.0", "host": {"sysctls": {"vm.swappiness": 1}}}
@@ -69,3 +72,16 @@ async def test_a_preview_groups_its_results_and_leaves_nothing(s: Scenario) -> N
     while await asyncio.to_thread(s.stage.cluster.kubectl, *listing):  # noqa: ASYNC110
         await asyncio.sleep(1)
     assert s.cr_or_none() is None
+
+
+@pytest.mark.needs("kubectl", "authorisation")
+@scenario(within=240)
+async def test_a_preview_needs_its_role_in_the_operators_namespace_and_nothing_more(s: Scenario) -> None:
+    """INS-3"""
+    (node,) = await s.nodes(1)
+    who = await person(s, "nodewright-view", account=s.name)
+    command, text = ("diff", "-f", "-", "--hosts"), json.dumps(manifest(s.name, s.selector, tuning=HOST))
+    assert "needs the ClusterRole nodewright-inspect" in await who.types(*command, stdin=text, code=1)
+    grant = ("-n", NAMESPACE, "--clusterrole=nodewright-inspect", f"--serviceaccount={NAMESPACE}:{s.name}")
+    await asyncio.to_thread(s.stage.cluster.kubectl, "create", "rolebinding", s.name, *grant)
+    assert f"tuning on 1 node ({node}): same" in await who.types(*command, stdin=text)

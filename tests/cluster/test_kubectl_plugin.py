@@ -52,9 +52,9 @@ class Person:
         return done.stderr if code else done.stdout
 
 
-async def person(s: Scenario, role: str) -> Person:
+async def person(s: Scenario, role: str, account: str = "") -> Person:
     """A person with that role; the account is made once for all scenarios."""
-    account = f"test-{role}"
+    account = account or f"test-{role}"
     meta = {"name": account, "namespace": NAMESPACE}
     subject = {"kind": "ServiceAccount", "name": account, "namespace": NAMESPACE}
     reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}
