@@ -97,12 +97,14 @@ EFFECTS = {
     ),
     "scripts": ("cat /etc/nw/ran; findmnt -no SOURCE /mnt", "1 nw", "1 2 nw"),
 }
-_MANAGED = "/etc/{nw,sysctl.d,modprobe.d,modules-load.d,tmpfiles.d,default,systemd/system} /var/lib/nodewright"
+_MANAGED = "/etc/{nw,sysctl.d,modprobe.d,modules-load.d,tmpfiles.d,default,systemd/system}"
+_LEDGER = "/var/lib/nodewright"
 COMMANDS = {kind: each[0] for kind, each in EFFECTS.items()} | {
     "cmdline": "cat /proc/cmdline",
     "pid": "systemctl show -P MainPID nw-new",
-    "tree": f"find {_MANAGED} -printf '%p %M %u %l\\n' | sort",
+    "tree": f"find {_MANAGED} {_LEDGER} -printf '%p %M %u %l\\n' | sort",
     "writes": f"find {_MANAGED} /boot /var/lib/dpkg/status -printf '%p %i %C@\\n' | sort | md5sum",
+    "ledger": f"find {_LEDGER} -printf '%p %i %C@\\n' | sort | md5sum",
     "secret": "grep -rl hunter2 /var/log/skyhook /var/lib/skyhook /var/lib/nodewright",
     "installer": "cat /var/tmp/installer /etc/nw-tool.conf",
 }
@@ -135,7 +137,7 @@ def life(quick, guest):
     run("edited", declaration(2))
     run("removed", {})
     guest.cut_power()
-    seen["removed and rebooted"] = observe(guest, COMMANDS)
+    run("removed and rebooted", {}, "post-interrupt")
     return seen
 
 
@@ -157,6 +159,7 @@ def test_applying_again_writes_nothing(life):
     """HST-3."""
     assert " -> " not in life["checked"]["log"] + life["again"]["log"]
     assert life["again"]["writes"] == life["rebooted"]["writes"]
+    assert life["again"]["ledger"] == life["checked"]["ledger"]  # post-interrupt records that the interrupt is done
 
 
 def test_an_edit_restarts_no_unit(life):
