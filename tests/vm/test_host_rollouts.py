@@ -20,7 +20,7 @@ def test_sysctls_a_unit_and_kernel_arguments_need_exactly_one_reboot(world, gues
     """HST-1 to HST-3."""
     host = {
         "files": [{"path": "/etc/nw-token", "contentFrom": {"secretKeyRef": {"name": "token", "key": "value"}}}],
-        "sysctls": {"kernel.shmmni": 5000},
+        "sysctls": {"kernel.shmmni": 6000},
         "kernelArguments": ["nw.together"],
         "units": [
             {"name": "nw-together.service", "content": "[Service]\nExecStart=/bin/sleep infinity\n", "state": "Started"}
@@ -31,5 +31,5 @@ def test_sysctls_a_unit_and_kernel_arguments_need_exactly_one_reboot(world, gues
     world.apply("together", packages={"tuning": {"version": "1.0.0", "interrupt": {"type": "reboot"}, "host": host}})
     world.wait_complete("together")
     shown = "sysctl -n kernel.shmmni; systemctl is-active nw-together; grep -o nw.together /proc/cmdline"
-    assert guest.sh(f"{shown}; cat /etc/nw-token").split() == ["5000", "active", "nw.together", "hunter2"]
+    assert guest.sh(f"{shown}; cat /etc/nw-token").split() == ["6000", "active", "nw.together", "hunter2"]
     assert (guest.boots(), world.is_cordoned()) == (boots + 1, False)
