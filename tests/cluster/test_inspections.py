@@ -34,6 +34,12 @@ async def test_drift_of_an_image_package_is_reported_and_then_repaired_once(s: S
     assert drifted in (await s.until_condition("Drifted"))["message"]
     assert "Drifted" in await plugin(s, "status", s.name)
     assert (s.status(), s.ran("apply")) == ("complete", 2)
+    for stop, start in (("pause", "resume"), ("disable", "enable")):  # GUA-7
+        await plugin(s, stop, s.name)
+        shown = " ".join((await plugin(s, "explain", s.name)).split())
+        assert f"DriftDetectionStopped: the NodeWright is {stop}d; run: kubectl nodewright {start}" in shown
+        assert "Drifted: " in shown
+        await plugin(s, start, s.name)
 
     await s.edit(packages={"tuning": {"driftDetection": {"mode": "Repair"}}})
     await s.until_event("RepairFailed", within=90)

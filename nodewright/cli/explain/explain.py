@@ -25,6 +25,7 @@ from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Table, age
 from nodewright.engine.deletion.blockers import CONDITION
+from nodewright.engine.rollout.predecessors import is_disabled, is_held
 from nodewright.model.node_state import State
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.plan import Plan
@@ -40,6 +41,7 @@ LEAVING: Final = "Deletion"
 SHOWN: Final = 40
 """The maximum number of nodes listed individually. Above it, nodes are grouped by reason, except with `-o wide`."""
 _CONFIG_UPDATE_HELD: Final = "ConfigUpdateHeld"
+_DRIFT_UNWATCHED: Final = "DriftDetectionStopped"
 TOLD: Final = (
     "RolledBack",
     "Stalled",
@@ -50,6 +52,8 @@ TOLD: Final = (
     "Blocked",
     "Waiting",
     "RebootNotConfirmed",
+    "Drifted",
+    _DRIFT_UNWATCHED,
     EARLIER_VERSIONS,
     _CONFIG_UPDATE_HELD,
     Code.LEGACY_HOLD.value,
@@ -125,6 +129,9 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
         faults = "; ".join(str(fault) for fault in cr.faults)
         return Explanation(cr.name, _status(plan), 0, 0, _conditions(plan) | {"InvalidSpec": faults}, held, silent)
     status, conditions = _status(plan), _conditions(plan) | earlier_versions(cr, plan, sight.catalog.revisions(cr.name))
+    if is_held(cr) and any(each.drift_detection is not None for each in cr.spec.packages.values()):
+        state, verb = ("disabled", "enable") if is_disabled(cr) else ("paused", "resume")
+        conditions[_DRIFT_UNWATCHED] = f"the NodeWright is {state}; run: kubectl nodewright {verb} {cr.name}"
     if not held and (untaken := takeover_reason(cr)) is not None:
         status = Status.WAITING.value if status == Status.COMPLETE.value else status
         conditions |= {untaken.code.value: untaken.text}
