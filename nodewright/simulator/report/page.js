@@ -660,14 +660,16 @@
     let free = 0;
     const inside = height >= 12; // rows this tall have their own names in the margin
     c.font = 'bold 11px system-ui, "DejaVu Sans", sans-serif';
-    c.textAlign = inside ? "left" : "right";
     c.textBaseline = "top";
     runs("domain", h, (row, y) => {
       c.fillStyle = css("--batch");
       c.fillRect(LEFT, y - 0.5, w, 0.5);
       if (y >= free) {
         c.fillStyle = css("--ink");
-        c.fillText(fit(c, row.domain || "no domain", LEFT - 14), inside ? LEFT + 4 : LEFT - 8, y + 2);
+        const name = fit(c, row.domain || "no domain", LEFT - 14),
+          covers = x(row.start, w) < LEFT + 8 + c.measureText(name).width; // at the left, it would hide the first bar
+        c.textAlign = inside && !covers ? "left" : "right";
+        c.fillText(name, !inside ? LEFT - 8 : covers ? w - 4 : LEFT + 4, y + 2);
         free = y + 13;
       }
     });
