@@ -2,7 +2,7 @@
 # Try it:
 #   nodewright simulate deploy/samples/kernel.yaml deploy/samples/maintenance-policy.yaml \
 #     --nodes 32 --domains nvidia.com/gpu.clique=16 --start 2027-03-06T15:00:00Z \
-#     --duration apply=35m-45m --report rollout.html
+#     --duration apply=45m-55m --report rollout.html
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: MaintenancePolicy
 metadata:

@@ -23,7 +23,7 @@ def take(camera: Camera) -> None:
         "--nodes=32",
         "--domains=nvidia.com/gpu.clique=16",
         "--start=2027-03-06T15:00:00Z",
-        "--duration=apply=35m-45m",
+        "--duration=apply=45m-55m",
     )
     camera.take(windows, "report-windows", width=1300, until=_GANTT, hidden="#bar, #help")
 
