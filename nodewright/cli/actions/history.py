@@ -35,7 +35,9 @@ async def show(session: Session, name: str, node: str | None) -> int:
 
 
 def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], current: str) -> None:
-    table, before = Table(_REVISIONS), None
+    # The predecessor of the first row is further down if it was applied again.
+    earlier = (each for each in revisions if each.revision == revisions[0].revision - 1 and not each.problem)
+    table, before = Table(_REVISIONS), next((each.packages() for each in earlier), None)
     for each in revisions:
         record, packages = each.record, None if each.problem else each.packages()
         changes = [] if packages is None else list(_differences(before, packages))

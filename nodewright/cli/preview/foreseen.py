@@ -52,6 +52,7 @@ class Foreseen:
     if_needed: Sequence[str] = ()
     """The packages whose interrupt depends on an inspection. The plan assumes that every node needs it."""
     inspections_per_day: int = 0
+    rollback: str = ""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -76,6 +77,7 @@ class Foreseen:
             "interruptsIfNeeded": list(self.if_needed),
             "inspectionJobsPerDay": self.inspections_per_day,
             "nextOpening": rfc3339(min(openings)) if openings else None,
+            "rollback": self.rollback or None,
             "whole": not self.later,
         }
 
@@ -100,7 +102,7 @@ def planned_packages(spec: NodeWrightSpec, steps: Mapping[Step, Sequence[str]]) 
 
 def planned_interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict[str, Any]]:
     """Return the interrupts that each node would run. Packages that can run together share one (INT-10)."""
-    interrupted = {step.package for step in steps if any(stage.endswith("interrupt") for stage in step.stages)}
+    interrupted = {step.package for step in steps if {"interrupt", "uninstall-interrupt"} & set(step.stages)}
     levels: dict[str, int] = {}
     groups: dict[int, list[str]] = {}
     for name in package_order(spec.packages):

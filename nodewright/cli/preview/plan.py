@@ -11,6 +11,7 @@ from typing import Final
 
 from nodewright.api import keys
 from nodewright.api.inspection_validation import jobs_per_day
+from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.failure import CommandFailed
@@ -24,6 +25,7 @@ from nodewright.manifests.reader import Document
 from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
+from nodewright.model.snapshot import CR
 
 MOST_PASSES: Final = 1000
 """The maximum number of reconciles to plan. A batch takes about two, and batches beyond the limit are not shown."""
@@ -57,7 +59,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
     assert cr is not None
     if cr.spec is None:
         raise CommandFailed(f"{document.name}: " + "; ".join(str(fault) for fault in cr.faults))
-    change = "new" if before is None else "unchanged" if before.spec == cr.spec else "changed"
+    change = "new" if before is None else "unchanged" if _written(before) == _written(cr) else "changed"
     steps = steps_of(cr.name, cr.spec, sight.plan(cr).outcomes)
     found = Foreseen(
         document.name,
@@ -66,6 +68,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         planned_interrupts(cr.spec, steps),
         config_changes(before, cr.spec),
     )
+    found.rollback = _rollback(before, cr)
     found.health = health.described(cr.spec.health)
     found.host_packages = frozenset(name for name, package in cr.spec.packages.items() if package.host)
     found.hooks = cr.spec.hooks
@@ -111,6 +114,19 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         else:
             found.held[name] = f"{reason.code.value}: {reason.text}" if reason is not None else outcome.status.value
     return found
+
+
+def _written(cr: CR) -> NodeWrightSpec | None:
+    return cr.spec if cr.rollback is None else cr.rollback.written
+
+
+def _rollback(before: CR | None, after: CR) -> str:
+    """Say what the manifest does to a rollback (RBK-3)."""
+    if after.rollback is not None:
+        request = after.rollback.request
+        packages = ", ".join(sorted(request.packages))
+        return f"the rollback to revision {request.target} stays in effect and overrides this manifest for: {packages}"
+    return "this manifest ends the rollback" if before is not None and before.rollback is not None else ""
 
 
 def _only_stages(document: Document) -> Document:

@@ -41,6 +41,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
     worked_on = sum(len(nodes) for nodes in found.batches.values())
     rows = list(_rows(found))
     line(f"{found.name} ({found.change}): {counted(worked_on, 'node')}{_pace(rows)}, {found.already} already complete")
+    if found.rollback:
+        line(f"  {found.rollback}")
     for package in found.packages:
         after = "".join(f", after {name}" for name in package["dependsOn"])
         line(f"  {package['package']} {package['version']}: {' → '.join(package['stages']) or 'nothing to run'}{after}")

@@ -25,6 +25,16 @@ def latest_changes(cr: str, nodes: Iterable[Node]) -> Recorded:
     return found
 
 
+def rollback_began(recorded: Recorded) -> float:
+    """Return when the changes that end in a rollback began, or 0 if there are none."""
+    return min((parse_instant(its[0].started) or 0.0 for its in recorded.values() if its[-1].rollback), default=0.0)
+
+
+def ended_at(changes: Sequence[NodeChange]) -> float | None:
+    """Return when the last change ended. A node's condition also moves for a revision that never reached the node."""
+    return parse_instant(changes[-1].ended) if changes else None
+
+
 def cordons_of(changes: Iterable[NodeChange]) -> Iterator[tuple[float, float | None]]:
     """Yield the start and the end of each cordon. A cordon that passes to the next change ends with its own."""
     for each in changes:
@@ -54,6 +64,8 @@ def notes_of(recorded: Recorded, picked: Iterable[str]) -> Iterator[str]:
         yield f"recorded failures: {shortened(failures, 5)}"
     if accepted := [f"{node} by {each.accepted_by}" for node, each in changes if each.accepted_by]:
         yield f"accepted without passing the health checks: {shortened(accepted, 10)}"
+    if back := sorted(node for node, its in recorded.items() if its[-1].rollback):
+        yield f"this is the rollback of {shortened(back, 10)}; for earlier changes, see kubectl nodewright history"
     if unknown := sum(node not in recorded for node in picked):
         yield (
             f"no history is recorded for {counted(unknown, 'node')}: cordon times are estimates, "

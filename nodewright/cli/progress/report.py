@@ -20,7 +20,15 @@ from nodewright.cli.failure import CommandFailed, WrongUsage
 from nodewright.cli.flags import Output
 from nodewright.cli.output.simulation_text import cost_lines
 from nodewright.cli.progress.past_cordons import completed_at, last_cordon
-from nodewright.cli.progress.recorded import Recorded, cordons_of, latest_changes, notes_of, with_lost_failures
+from nodewright.cli.progress.recorded import (
+    Recorded,
+    cordons_of,
+    ended_at,
+    latest_changes,
+    notes_of,
+    rollback_began,
+    with_lost_failures,
+)
 from nodewright.engine.node.progress import seconds
 from nodewright.model import pick
 from nodewright.model.maintenance import nodes_that_go_together
@@ -165,9 +173,18 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
     outcomes = sight.plan(cr).outcomes
     picks = {name: _pick(sight, cr, name) for name in outcomes}
     spans, notes = _kept_spans(sight, cr, pods, outcomes)
+    recorded = latest_changes(cr.name, (each.plan.node for each in outcomes.values()))
+    since = rollback_began(recorded)
+    spared = {
+        name
+        for name, its in recorded.items()
+        if outcomes[name].status.value == COMPLETE and not its[-1].rollback and 0 < (ended_at(its) or 0) <= since
+    }
+    picks |= dict.fromkeys(spared)
+    recorded = {name: its for name, its in recorded.items() if name not in spared}
+    spans = {name: kept for name, its in spans.items() if (kept := [s for s in its if s.end is None or s.end > since])}
     moments = [seconds(found.time) for found in picks.values() if found is not None]
     moments += [span.start for each in spans.values() for span in each]
-    recorded = latest_changes(cr.name, (each.plan.node for each in outcomes.values()))
     moments += [seconds(changes[0].started) for changes in recorded.values()]
     notes += notes_of(recorded, (name for name, found in picks.items() if found is not None))
     began = min(moments, default=seconds(cr.meta.creation_timestamp))
@@ -177,7 +194,7 @@ def draw(sight: Sight, cr: CR, pods: Sequence[KeptPod]) -> Drawing:
         _tell(timeline, clock, cr.name, name, outcomes[name], picks[name], spans.get(name, []), began)
     _add_cordons(sight, cr, timeline, picks, spans, began, recorded)
     clock[0] = sight.now - began
-    bare = [name for name, outcome in outcomes.items() if outcome.status.value == COMPLETE and name not in spans]
+    bare = [name for name in outcomes.keys() - spans.keys() - spared if outcomes[name].status.value == COMPLETE]
     if bare:
         notes.append(f"the stages of {counted(len(bare), 'complete node')} are not drawn: their Jobs were deleted")
     source: Any = sight.stores.nodewrights.get(cr.name)
@@ -211,8 +228,8 @@ def _add_cordons(
 ) -> None:
     """Add each node's most recent cordon to the timeline.
 
-    Also set the finish time of each complete node. That time comes from a Node condition, because the node's Jobs may
-    have been deleted.
+    Also set the finish time of each complete node. That time comes from the Node, because its Jobs may have been
+    deleted.
     """
     for name, picked in picks.items():
         node, track = sight.stores.nodes.get(name), timeline.track(cr.name, name)
@@ -222,7 +239,8 @@ def _add_cordons(
         found = last_cordon(cr.name, cr.spec, node, seconds(picked.time), spans.get(name, ()))
         if found and name not in recorded:
             track.cordons.append((found[0] - began, None if found[1] is None else found[1] - began))
-        if track.complete and (at := completed_at(cr.name, node) - began) > track.last.at:
+        at = (ended_at(recorded.get(name, ())) or completed_at(cr.name, node)) - began
+        if track.complete and at > track.last.at:
             start = Saying(max(0.0, seconds(picked.time) - began), "in_progress")
             done = replace(track.sayings.pop(), at=at)
             track.sayings += [done] if track.last.status == start.status else [start, done]

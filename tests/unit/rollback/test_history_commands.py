@@ -1,5 +1,7 @@
 """`rollback`, `history`, and what other commands show of them. The API server has no Jobs."""
 
+import json
+
 import msgspec
 import pytest
 
@@ -101,3 +103,46 @@ def test_every_command_sees_the_effective_spec():
     assert (report["rolledBack"], report["maxOutOfService"], report["failures"][0]["nodes"]) == (True, 1, ["b"])
     plugin.patch(f"/apis/{keys.API_VERSION}/nodewrights/{CR_NAME}", {"spec": {"serial": True}})  # generation 2
     assert plugin.run(f"watch {CR_NAME}").code == 1
+
+
+def rolled_back_later():
+    """Version 2.0.0 came ten minutes after 1.0.0, failed on the first node, and was rolled back a minute later."""
+    world = installed()
+    world.wait(600)
+    world.outcomes["a:driver-2.0.0:config"] = "fail"
+    world.plain("2.0.0")
+    world.wait(60)
+    world.rollback()
+    return world
+
+
+def test_the_report_of_a_rollback_shows_no_work_on_the_nodes_that_it_spared():
+    """RBK-2: they looked like nodes in progress beyond the budget."""
+    world = rolled_back_later()
+    page = world.copied().run(f"report {CR_NAME} --to -").out
+    data = json.loads(page.partition('type="application/json">')[2].partition("</script>")[0])
+    (cr,) = data["crs"]
+    assert [node[0] for node in cr["nodes"] if "in_progress" in str(node[4])] == ["a"]
+    assert (data["began"], len(cr["batches"])) == (world.changes("a")[1].started, 1)
+    assert "this is the rollback of a;" in str(data["notes"])
+
+
+@pytest.mark.parametrize(
+    ("version", "change", "text"),
+    [("2.0.0", "unchanged", "stays in effect"), ("1.0.0", "changed", "ends the rollback")],
+)
+def test_a_plan_says_whether_the_manifest_ends_the_rollback(version, change, text):
+    """RBK-3, CLI-11."""
+    plugin = rolled_back_later().copied()
+    manifest = {key: plugin.cr_now(CR_NAME)[key] for key in ("apiVersion", "kind", "spec")}
+    written = json.dumps(manifest | {"metadata": {"name": CR_NAME}}).replace("2.0.0", version)
+    shown = plugin.run("plan -f -", stdin=written).out
+    assert (f"({change}): 0 nodes" in shown, text in shown) == (True, True), shown
+
+
+def test_a_revision_keeps_its_changes_when_its_predecessor_is_applied_again():
+    """RBK-2."""
+    world = rolled_back_later()
+    world.plain()
+    revisions = world.copied().run(f"history {CR_NAME} -o json").json["revisions"]
+    assert [each["changes"] for each in revisions] == [["driver 1.0.0 → 2.0.0"], ["driver 2.0.0 → 1.0.0"]]
