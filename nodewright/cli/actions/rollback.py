@@ -1,6 +1,6 @@
 """`rollback NAME`: shows what a rollback would run, asks, and sets the annotation that starts it (RBK-3)."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 import msgspec
@@ -10,9 +10,10 @@ from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import Known, editable
 from nodewright.cli.cluster.revisions import author, revisions_of
 from nodewright.cli.cluster.session import Session
-from nodewright.cli.cluster.view import look
+from nodewright.cli.cluster.view import Sight, look
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.preview.rollback_steps import rollback_steps
+from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.rollout.predecessors import is_held
 from nodewright.model.effective_spec import with_rollback
 from nodewright.model.objects import NodeWrightObject
@@ -81,7 +82,8 @@ async def _preview(session: Session, after: CR, target: Revision) -> dict[str, o
     """Print what will run, and return it for `-o json`."""
     assert after.rollback is not None
     printer, request = session.printer, after.rollback.request
-    steps = rollback_steps(await look(session, after.name), after)
+    sight = await look(session, after.name)
+    steps = rollback_steps(sight, after)
     say = printer.prose if session.flags.output.is_for_people else printer.note
     say(f"{after.name}: revision {request.source} → {request.target}{'' if steps else '; no stage runs on any node'}")
     for step, nodes in steps.items():
@@ -94,11 +96,25 @@ async def _preview(session: Session, after: CR, target: Revision) -> dict[str, o
         printer.note(f"Warning: revision {request.target} is not known to be good, and gets no soak or approval")
     if is_held(after):
         printer.note(f"Warning: {after.name} is paused or disabled; nothing runs until you resume or enable it")
+    for text in _closed(sight, after, {node for nodes in steps.values() for node in nodes}):
+        printer.note(f"Warning: {text}; to start now, set the annotation {keys.URGENT_UNTIL} to a future time")
     listed = [
         {"package": step.package, "from": step.before, "to": step.after, "stages": list(step.stages), "nodes": nodes}
         for step, nodes in steps.items()
     ]
     return {"from": request.source, "to": request.target, "steps": listed, "notUndone": list(after.rollback.limits)}
+
+
+def _closed(sight: Sight, cr: CR, names: set[str]) -> Iterator[str]:
+    """Yield the freezes and closed windows of these nodes (RBK-5)."""
+    labels = [node.metadata.labels for node in sight.stores.nodes.values() if node.name in names]
+    for policy in sight.catalog.maintenance() if urgent_until(cr, sight.now) is None else ():
+        if policy.calendar.admits(sight.now) or not any(map(policy.selects, labels)):
+            continue
+        if (freeze := policy.calendar.freeze_ahead(sight.now)) is not None:
+            yield f"the rollback waits for the end of the freeze {freeze.name} of MaintenancePolicy {policy.name}"
+        else:
+            yield f"nodes that are in service are drained only in a window of MaintenancePolicy {policy.name}"
 
 
 def _change(cr: NodeWrightObject, values: Mapping[str, str | None], done: str, effect: str) -> changes.Change:

@@ -19,6 +19,7 @@ from nodewright.cli.preview.documents import admitted, documents_to_apply
 from nodewright.cli.preview.field_changes import FieldChange, field_changes
 from nodewright.cli.preview.local_stores import imagine
 from nodewright.cli.preview.package_steps import Step, steps_of
+from nodewright.cli.preview.rollback_steps import effect_on_rollback
 from nodewright.manifests.reader import Document
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
@@ -42,6 +43,7 @@ class Difference:
     held: list[str] = field(default_factory=list)
     changes: list[FieldChange] = field(default_factory=list)
     """The fields that change in the NodeWright and in its DeploymentPolicy."""
+    rollback: str = ""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -50,7 +52,8 @@ class Difference:
             for s, nodes in self.steps.items()
         ]
         changes = [change.to_fields() for change in self.changes]
-        return {"nodewright": self.name, "steps": steps, "held": self.held, "changes": changes}
+        rollback = {"rollback": self.rollback} if self.rollback else {}
+        return {"nodewright": self.name, "steps": steps, "held": self.held, "changes": changes, **rollback}
 
 
 async def show(session: Session, files: Sequence[str]) -> int:
@@ -84,6 +87,7 @@ def _print_changes(session: Session, changes: Sequence[FieldChange]) -> None:
 
 def difference(sight: Sight, document: Document) -> Difference:
     """Return the stages that the document's NodeWright would run on the cluster state in `sight`."""
+    before = sight.cr(document.name)
     imagine(sight, document)
     cr = sight.cr(document.name)
     assert cr is not None
@@ -92,7 +96,9 @@ def difference(sight: Sight, document: Document) -> Difference:
     left_alone = {name: why for name, outcome in plan.outcomes.items() if (why := _left_alone(outcome)) is not None}
     worked_on = {name: outcome for name, outcome in plan.outcomes.items() if name not in left_alone}
     held = [*held_configurations(plan), *_told(left_alone)]
-    return Difference(document.name, steps_of(cr.name, cr.spec, worked_on), held)
+    return Difference(
+        document.name, steps_of(cr.name, cr.spec, worked_on), held, rollback=effect_on_rollback(before, cr)
+    )
 
 
 def _left_alone(outcome: NodeOutcome) -> str | None:
@@ -115,6 +121,8 @@ def _print(session: Session, found: Difference) -> None:
         session.printer.names(node for nodes in found.steps.values() for node in nodes)
         return
     line(f"{found.name}: {'what would run' if found.steps else 'nothing would run'}")
+    if found.rollback:
+        line(f"  {found.rollback}")
     table = Table(_COLUMNS)
     for step, nodes in found.steps.items():
         stages = " → ".join(step.stages)

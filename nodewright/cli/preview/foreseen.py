@@ -77,7 +77,7 @@ class Foreseen:
             "interruptsIfNeeded": list(self.if_needed),
             "inspectionJobsPerDay": self.inspections_per_day,
             "nextOpening": rfc3339(min(openings)) if openings else None,
-            "rollback": self.rollback or None,
+            **({"rollback": self.rollback} if self.rollback else {}),
             "whole": not self.later,
         }
 

@@ -21,6 +21,7 @@ from nodewright.cli.preview.foreseen import Foreseen, config_changes, planned_in
 from nodewright.cli.preview.local_stores import apply_config, complete_node, imagine, publish_status
 from nodewright.cli.preview.package_steps import steps_of
 from nodewright.cli.preview.plan_text import print_foreseen
+from nodewright.cli.preview.rollback_steps import effect_on_rollback
 from nodewright.manifests.reader import Document
 from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.outcome import NodeOutcome
@@ -68,7 +69,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         planned_interrupts(cr.spec, steps),
         config_changes(before, cr.spec),
     )
-    found.rollback = _rollback(before, cr)
+    found.rollback = effect_on_rollback(before, cr)
     found.health = health.described(cr.spec.health)
     found.host_packages = frozenset(name for name, package in cr.spec.packages.items() if package.host)
     found.hooks = cr.spec.hooks
@@ -118,15 +119,6 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
 
 def _written(cr: CR) -> NodeWrightSpec | None:
     return cr.spec if cr.rollback is None else cr.rollback.written
-
-
-def _rollback(before: CR | None, after: CR) -> str:
-    """Say what the manifest does to a rollback (RBK-3)."""
-    if after.rollback is not None:
-        request = after.rollback.request
-        packages = ", ".join(sorted(request.packages))
-        return f"the rollback to revision {request.target} stays in effect and overrides this manifest for: {packages}"
-    return "this manifest ends the rollback" if before is not None and before.rollback is not None else ""
 
 
 def _only_stages(document: Document) -> Document:

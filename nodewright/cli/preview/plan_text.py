@@ -70,6 +70,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line(f"  {found.health}")
     for batch in found.approvals:
         line(f"  waits for approval after batch {batch}: kubectl nodewright approve {found.name}")
+    if found.approvals and found.if_needed:
+        line("  a node that already runs as declared is no canary; if all do, no approval is asked for")
     if found.hooks:
         line(f"  {not_called(found.hooks)}")
     table, most = Table(_BATCHES), None if printer.flags.output is Output.WIDE else SHOWN

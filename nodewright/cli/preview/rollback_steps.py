@@ -30,6 +30,15 @@ def rollback_steps(sight: Sight, cr: CR) -> dict[Step, list[str]]:
     return found
 
 
+def effect_on_rollback(before: CR | None, after: CR) -> str:
+    """Say what the manifest does to a rollback (RBK-3)."""
+    if after.rollback is not None:
+        request = after.rollback.request
+        packages = ", ".join(sorted(request.packages))
+        return f"the rollback to revision {request.target} stays in effect and overrides this manifest for: {packages}"
+    return "this manifest ends the rollback" if before is not None and before.rollback is not None else ""
+
+
 def _with_config(scope: Scope, entries: NodeState) -> NodeState:
     """Return the entries as they will be once the target's configuration is mounted."""
     configs = {}

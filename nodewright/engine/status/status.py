@@ -197,9 +197,10 @@ def _compartments(result: PassResult) -> dict[str, Any]:
 def _compartment(result: CompartmentResult, outcomes: Mapping[str, NodeOutcome]) -> dict[str, Any]:
     """Return a compartment's status. As in `nodeStatus`, a node is in progress until its completion is written."""
     total = len(result.facts)
-    done = Status.COMPLETE
-    others = [node.outcome for node in result.facts if outcomes[node.name].status is not done]
-    complete, ending = total - len(others), others.count(Outcome.COMPLETE)
+    done, finished = Status.COMPLETE, Outcome.COMPLETE
+    others = [node for node in result.facts if outcomes[node.name].status is not done]
+    complete = total - len(others)
+    ending = [outcomes[node.name].status for node in others if node.outcome is finished].count(Status.IN_PROGRESS)
     failed = [node.outcome for node in result.facts].count(Outcome.ERRORING)
     return {
         "matched": total,

@@ -1,11 +1,13 @@
 """`rollback`, `history`, and what other commands show of them. The API server has no Jobs."""
 
 import json
+import time
 
 import msgspec
 import pytest
 
 from nodewright.api import keys
+from nodewright.api.crd import all_crds
 from nodewright.model.authors import Author
 from tests.unit.engine.cluster import CR_NAME
 from tests.unit.engine.health_world import DRAINS
@@ -138,6 +140,7 @@ def test_a_plan_says_whether_the_manifest_ends_the_rollback(version, change, tex
     written = json.dumps(manifest | {"metadata": {"name": CR_NAME}}).replace("2.0.0", version)
     shown = plugin.run("plan -f -", stdin=written).out
     assert (f"({change}): 0 nodes" in shown, text in shown) == (True, True), shown
+    assert text in plugin.run("diff -f -", stdin=written).out
 
 
 def test_a_revision_keeps_its_changes_when_its_predecessor_is_applied_again():
@@ -146,3 +149,34 @@ def test_a_revision_keeps_its_changes_when_its_predecessor_is_applied_again():
     world.plain()
     revisions = world.copied().run(f"history {CR_NAME} -o json").json["revisions"]
     assert [each["changes"] for each in revisions] == [["driver 1.0.0 → 2.0.0"], ["driver 2.0.0 → 1.0.0"]]
+
+
+@pytest.mark.parametrize(("labels", "warns"), [({}, True), ({"pool": "other"}, False)])
+@pytest.mark.parametrize("kind", ["freezes", "windows"])
+def test_the_command_warns_that_its_nodes_must_wait_for_the_calendar(kind, labels, warns):
+    """RBK-5, GUA-7."""
+    plugin = failed().copied()
+    plugin.load(next(each for each in all_crds() if each["spec"]["names"]["kind"] == "MaintenancePolicy"))
+    closed = {
+        "freezes": [{"name": "audit", "from": "2000-01-01T00:00:00Z"}],
+        "windows": [{"start": time.strftime("%H:%M", time.gmtime(time.time() + 7200)), "duration": "1h"}],
+    }
+    spec = {kind: closed[kind], "nodeSelector": {"matchLabels": labels}}
+    plugin.load({"apiVersion": keys.API_VERSION, "kind": "MaintenancePolicy", "metadata": {"name": "mp"}, "spec": spec})
+    assert (keys.URGENT_UNTIL in plugin.run(f"rollback {CR_NAME} -y").err) is warns
+
+
+def test_the_nodes_that_a_rollback_spares_are_never_shown_in_progress(monkeypatch):
+    """RBK-4, CON-6."""
+    world, shown = installed(), []
+    world.outcomes["a:driver-2.0.0:config"] = "fail"
+    world.plain("2.0.0")
+    publish = world._publish
+
+    def record(cr, status):
+        shown.append(status["compartmentStatuses"]["__default__"]["inProgress"])
+        publish(cr, status)
+
+    monkeypatch.setattr(world, "_publish", record)
+    world.rollback()
+    assert max(shown) == 1
