@@ -162,7 +162,7 @@ async def _request(endpoint: Endpoint, message: Message) -> Response:
     else:
         method, body, limit = "GET", None, _READ_OF_QUERY
         path = url.path.rstrip("/").removesuffix(_QUERY_PATH) + _QUERY_PATH
-        url = url.with_path(path, keep_query=True).update_query(query=query_for(query, message.node))
+        url = url.with_path(path).with_query(url.query).update_query(query=query_for(query, message.node))
     replaced = {name.lower() for name, _ in endpoint.headers}
     headers = {name: value for name, value in headers.items() if name.lower() not in replaced} | dict(endpoint.headers)
     async with (
