@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import nox
+import nox.command
 
 nox.needs_version = ">=2024.10"
 nox.options.default_venv_backend = "none"
@@ -172,10 +173,16 @@ def simulation_short(session: nox.Session) -> None:
 @nox.session(name="simulation-long")
 def simulation_long(session: nox.Session) -> None:
     """The remaining seeds up to 500, and the planted bugs, which have to be found."""
-    _play_seeds(session, _SHORT_SEEDS, _SEEDS)
     seeds = "tests/simulation/test_simulation.py::test_no_seed_breaks_an_invariant_and_all_converge"
     slow = ["-m", "slow", "--deselect", seeds]
+    failure = None
+    try:
+        _play_seeds(session, _SHORT_SEEDS, _SEEDS)
+    except nox.command.CommandFailed as error:  # the other histories still run
+        failure = error
     _pytest(session, ["tests/simulation"], *_SPREAD, *slow, NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
+    if failure is not None:
+        raise failure
 
 
 @nox.session

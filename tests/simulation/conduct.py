@@ -120,10 +120,14 @@ class Turns:
     def _created(self, job: str, cr: str, node: str, now: float, cluster: ClusterState, beside: list[str]) -> None:
         why = [order for order in SUSPENDED if self._true.long((order, cr), now)]
         why += [what for what in ("ignored", "tainted") if self._true.long((what, node), now)]
-        why += [f"after {one}" for one in self._crs if self._true.long(("turn", cr, one, node), now)]
+        shown = cluster.nodes[node].metadata.annotations if node in cluster.nodes else {}
+        # A cordoned node finishes while its predecessor is held (GUA-6).
+        held = [one for one in self._crs if "yields" in shown.get(f"{KEY}/wait_{one}", "")]
+        ahead = [one for one in self._crs if one not in held or f"{KEY}/cordon_{cr}" not in shown]
+        why += [f"after {one}" for one in ahead if self._true.long(("turn", cr, one, node), now)]
         has_claim = node in cluster.nodes and "claim" in (pick(cluster.nodes[node], cr) or ())
         is_claimed = has_claim or now - self._claimed_at.get((cr, node), -1e9) < UNDER_WAY_SECONDS
-        for one in () if is_claimed else self._crs:  # no barrier holds a claimed node (BUD-10)
+        for one in () if is_claimed else ahead:  # no barrier holds a claimed node (BUD-10)
             if self._true.long(("all", one), now) and any(
                 self._true.long(("turn", cr, one, name), now) for name in cluster.nodes
             ):
