@@ -74,6 +74,8 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
     """The boot ID that the node kept although it was asked to reboot (GUA-4)."""
     retry: bool = False
     """The node repeats a revision that it has already run, so it does not count as another batch (GUA-5)."""
+    overtook: tuple[str, ...] = ()
+    """The nodes that had lost their slots when this one took its own. They could not be written (ROL-20a)."""
 
     @property
     def is_open(self) -> bool:

@@ -62,6 +62,7 @@ class NodeCache:
         # Summaries of `selected`, so that a reconcile need not visit every node.
         self.metadata_names: set[str] = set()
         self.warned: set[str] = set()
+        self.overtaking: set[str] = set()
         self.configured = 0
         self.inspections = InspectionIndex(scope)
         self.with_config = Counter[str]()
@@ -227,6 +228,8 @@ class NodeCache:
         self.configured += step * facts.configured
         if facts.stage_warnings:
             (self.warned.add if step > 0 else self.warned.remove)(facts.name)
+        if facts.pick is not None and facts.pick.overtook:
+            (self.overtaking.add if step > 0 else self.overtaking.remove)(facts.name)
         for package in facts.with_config:
             if package in self.scope.spec.packages:
                 self.with_config[package] += step

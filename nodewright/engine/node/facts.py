@@ -153,6 +153,8 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     inspected: Inspected | None = None
     at_rest: "NodeFacts | None" = None
     """Set if these facts only propose a repair: the node as it is, and stays until it is admitted (INS-6)."""
+    aside_as: str = ""
+    """How `Pick.overtook` names the node, while it is set aside and its own pick does not show that."""
 
     @property
     def is_blocked(self) -> bool:

@@ -206,6 +206,7 @@ class Batch:
         self._turns = turns
         self._size = size
         self._evaluated = evaluated
+        self._aside = () if compartment.unlimited else members.set_aside
         self._gate = common.hold or (_RECORDING if evaluated or common.frozen else None)
 
     def work_on(self, cohorts: Sequence[Cohort]) -> None:
@@ -260,7 +261,8 @@ class Batch:
             pick = msgspec.structs.replace(node.pick, outcome="blocked") if node.pick and node.set_aside else None
             self.decisions[node.name] = Decision(Role.FINISHING if node.unfinished else Role.WAITING, pick, reason)
             return
-        moved = self._moved(node.pick)
+        others = tuple(each for each in self._aside if each != node.aside_as)
+        moved = msgspec.structs.replace(self._moved(node.pick), overtook=others)
         if node.pick.outcome == "erroring" and node.unproven and node.pick.rollout == moved.rollout:
             moved = msgspec.structs.replace(moved, retry=self._repeats(node))
         self.decisions[node.name] = Decision(Role.ACTIVE, moved, admitted=True)
@@ -444,9 +446,8 @@ class Batch:
         self.picked.append(node.name)
         common, name = self._common, self._compartment.name
         is_rerun = node.pick is not None and node.pick.rollout == common.rollout and self._repeats(node)
-        return Pick(
-            common.rollout, self._raised(), name, _NO_NUMBER, common.time, new=node.name in common.new, retry=is_rerun
-        )
+        pick = Pick(common.rollout, self._raised(), name, _NO_NUMBER, common.time, new=node.name in common.new)
+        return msgspec.structs.replace(pick, retry=is_rerun, overtook=self._aside)
 
     def _repeats(self, node: NodeFacts) -> bool:
         """Whether the node has already run the current revision."""

@@ -59,6 +59,11 @@ class Members:
     """The number of nodes whose final write is in progress. Until it is stored, they may still be cordoned."""
     soaking: int = 0
 
+    @property
+    def set_aside(self) -> tuple[str, ...]:
+        """The value of `Pick.overtook` for a node that takes a slot now."""
+        return tuple(sorted(each.aside_as for each in (*self.resuming, *self.busy) if each.aside_as))
+
 
 def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
     """Classify the nodes into the lists of `Members`.

@@ -1,10 +1,12 @@
 """Step 1: evaluate the nodes. Cached facts are reused if they are current, and recomputed otherwise."""
 
+import zlib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 import msgspec
 
+from nodewright.api import keys
 from nodewright.engine.cache.nodes import NodeCache
 from nodewright.engine.disruption.gate import OPEN, Gate, gate_of, gated, is_lasting
 from nodewright.engine.health.phases import Checked, check_nodes
@@ -132,7 +134,7 @@ def look_at_nodes(context: Context, cache: NodeCache, left_out: Collection[str] 
         cache.unsettled_gates.update(boots.facts)
     unsettled = settle_gates(cache, selected, snapshot, context.now)
     checked = check_nodes(context, _with_gates(context, selected, unsettled))
-    facts = _set_aside(checked.facts, snapshot)
+    facts = _set_aside(checked.facts, snapshot, cache)
     gates = {name: gate for name, gate in cache.lasting_gates.items() if name in selected} | unsettled
     warned = facts.keys() & cache.warned.union(unsettled, boots.facts)
     return Nodes(facts, gates, _refused_nodes(cache, snapshot), boots.ids, bool(boots.facts), warned, checked)
@@ -194,17 +196,24 @@ def _with_gates(
     return {**selected, **late} if late else selected
 
 
-def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot) -> Mapping[str, NodeFacts]:
+def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot, cache: NodeCache) -> Mapping[str, NodeFacts]:
     """Mark the nodes that their batch should not wait for, by setting `set_aside` (ROL-20a).
 
-    These are the nodes in a batch whose writes keep being rejected, and that have no unfinished Job and no cordon.
+    These are the nodes in a batch whose writes keep being rejected, and that have no unfinished Job and no cordon. A
+    new leader has seen no rejection, and learns of them from the picks of the nodes that took their slots.
     """
-    names = unwritable(snapshot) & facts.keys() if snapshot.refused else ()
-    late = {
-        name: msgspec.structs.replace(item, set_aside=True)
-        for name in names
-        if (item := facts[name]).is_member and not (item.unfinished or item.own_cordon)
-    }
+    rejected = unwritable(snapshot) if snapshot.refused else ()
+    overtaken = {each for name in cache.overtaking if (pick := cache.selected[name].pick) for each in pick.overtook}
+    late = {}
+    for name in {*rejected, *(each.partition("/")[0] for each in overtaken)}:
+        item = facts.get(name)
+        if item is None or item.pick is None or not item.is_member or item.unfinished or item.own_cordon:
+            continue
+        # The checksum makes a mark expire once the node's state has been written again.
+        state = item.node.metadata.annotations.get(keys.node_state_key(snapshot.cr.name), "")
+        mark = f"{name}/{zlib.crc32(state.encode()):08x}" if item.pick.is_open else ""
+        if name in rejected or mark in overtaken:
+            late[name] = msgspec.structs.replace(item, set_aside=True, aside_as=mark)
     return {**facts, **late} if late else facts
 
 

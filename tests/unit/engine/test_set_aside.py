@@ -68,13 +68,17 @@ def test_a_member_that_cannot_be_written_any_more_keeps_no_other_back(stages: in
     assert set(world.statuses().values()) == {"complete"}
 
 
-def test_one_that_can_be_written_again_goes_on_once_there_is_room() -> None:
-    """ROL-20a, ROL-10a: never two at work where one may be."""
+@pytest.mark.parametrize("restarts", [False, True])
+def test_one_that_can_be_written_again_goes_on_once_there_is_room(restarts: bool) -> None:
+    """ROL-20a, ROL-10a: never two at work where one may be, also for an operator that saw no rejection."""
     world = under_way(0)
     world.outcomes = {"n2:kernel-1.0.0:apply": "hang"}
     go_on(world)
     assert world.running() == ["n2:kernel-1.0.0:apply"]
     world.guarded = frozenset()
+    if restarts:
+        world.refused.clear()
+        world.restart()
     go_on(world)
     assert world.running() == ["n2:kernel-1.0.0:apply"]
     assert world.status("n1") == "waiting"
