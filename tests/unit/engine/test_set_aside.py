@@ -112,3 +112,29 @@ def test_a_refusal_that_passes_costs_no_place() -> None:
     world.guarded = frozenset()
     world.settle()
     assert world.running() == ["n1:kernel-1.0.0:config"]
+
+
+@pytest.mark.parametrize("event", ["version", "pause", "successor deleted"])
+def test_a_lost_slot_stays_lost_through_other_events_and_a_new_leader(event: str) -> None:
+    """ROL-20a, GUA-1."""
+    world = under_way(0)
+    world.outcomes = {
+        f"{node}:kernel-{version}:apply": "hang" for node in ("n2", "n3") for version in ("1.0.0", "2.0.0")
+    }
+    go_on(world)
+    if event == "version":
+        world.cr(packages={"kernel": package("2.0.0")}, interruptionBudget={"count": 1})
+    elif event == "pause":
+        world.order(pause="true")
+    else:
+        world.delete_node("n2")
+    go_on(world)
+    world.order(pause=None)
+    world.guarded, world.outcomes = frozenset(), {}
+    world.refused.clear()
+    world.restart()
+    for _ in range(40):
+        world.settle()
+        assert len({job.partition(":")[0] for job in world.running()}) <= 1
+        world.turn()
+    assert set(world.statuses().values()) == {"complete"}
