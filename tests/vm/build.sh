@@ -1,15 +1,25 @@
 #!/usr/bin/env bash
-# Builds a Debian guest with GRUB, systemd, containerd and a kubelet: build.sh OUT_DIR KUBELET
+# Builds a Debian guest with GRUB, systemd, containerd and a kubelet: build.sh OUT_DIR KUBELET [VARIANT]
 # Leaves the disk base.img, its SSH key, and the root file systems of two base images, python.tar and busybox.tar.
-# Needs root, but no loop device.
+# Needs root, but no loop device. VARIANT is a script that overrides the variables and functions above `source`.
 set -euo pipefail
 kubelet=$(realpath "$2")
+variant=${3:+$(realpath "$3")}
 mkdir -p "$1" && cd "$1"
 root=$PWD/root
 put() { install -D -m "${2:-644}" /dev/stdin "$root$1"; }
 
+arguments='console=ttyS0 quiet mitigations=off cryptomgr.notests no_timer_check norandmaps'
 packages=linux-image-cloud-amd64,grub-pc-bin,grub2-common,systemd,systemd-sysv,udev,dbus,procps,kmod,e2fsprogs
 packages+=,containerd,runc,iproute2,dropbear-bin,dnf,rpm,createrepo-c,ca-certificates
+build_initrd() {
+  printf '%s\n' virtio_pci virtio_blk | put /etc/initramfs-tools/modules
+  chroot "$root" update-initramfs -u
+}
+customize() { :; }
+# shellcheck source=/dev/null
+[ -z "$variant" ] || source "$variant"
+
 mmdebstrap --mode=root --variant=apt --include="$packages" \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
   --customize-hook='mkdir "$1/srv/debs" && cd "$1/srv/debs" &&
@@ -17,8 +27,7 @@ mmdebstrap --mode=root --variant=apt --include="$packages" \
   --essential-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
   --essential-hook='echo MODULES=list >"$1/etc/initramfs-tools/conf.d/small"' \
   bookworm "$root" ${NODEWRIGHT_DEBIAN_MIRROR:+"$NODEWRIGHT_DEBIAN_MIRROR"}
-printf '%s\n' virtio_pci virtio_blk | put /etc/initramfs-tools/modules
-chroot "$root" update-initramfs -u
+build_initrd
 
 # One static address, no gateway, no name server, no package source.
 echo vm | put /etc/hostname
@@ -104,12 +113,12 @@ chroot "$root" systemctl -q mask systemd-timesyncd systemd-networkd-wait-online 
   {apt-daily,apt-daily-upgrade,e2scrub_all,fstrim,dpkg-db-backup}.timer
 
 # The first grub.cfg is written by hand; update-grub in the guest replaces it.
-arguments='console=ttyS0 quiet mitigations=off cryptomgr.notests no_timer_check norandmaps'
 printf 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX_DEFAULT=""\nGRUB_CMDLINE_LINUX="%s"\n' "$arguments" |
   put /etc/default/grub
 printf 'linux /vmlinuz root=/dev/vda1 ro %s\ninitrd /initrd.img\nboot\n' "$arguments" | put /boot/grub/grub.cfg
 cp -r "$root/usr/lib/grub/i386-pc" "$root/boot/grub/"
 chroot "$root" grub-mkimage -O i386-pc -p '(hd0,msdos1)/boot/grub' -o /boot/grub/core.img biosdisk part_msdos ext2
+customize
 
 rm -f base.img && truncate -s 6145M base.img
 echo 'start=2048, type=83, bootable' | sfdisk -q base.img
@@ -117,7 +126,8 @@ mke2fs -q -F -t ext4 -E offset=1048576 -d "$root" base.img 6G
 dd if="$root/boot/grub/i386-pc/boot.img" of=base.img bs=440 count=1 conv=notrunc status=none
 dd if="$root/boot/grub/core.img" of=base.img bs=512 seek=1 conv=notrunc status=none
 
-# Small base images, because the guest unpacks them slowly.
+# Small base images, because the guest unpacks them slowly. A variant uses those of the plain guest.
+[ -z "$variant" ] || exec rm -rf --one-file-system root
 mmdebstrap --mode=root --variant=extract --include=python3-minimal,libpython3.11-stdlib,busybox-static \
   bookworm python ${NODEWRIGHT_DEBIAN_MIRROR:+"$NODEWRIGHT_DEBIAN_MIRROR"}
 rm -rf python/usr/share/{doc,locale,man} python/usr/lib/*/gconv python/var/{cache,lib}/apt python/dev/*
