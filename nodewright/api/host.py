@@ -15,6 +15,8 @@ from nodewright.api.shape import Model
 DECLARATION_FILE: Final = "nodewright-host.json"
 """The key of the declaration in the package's ConfigMap."""
 MODE_PATTERN: Final = "^0?[0-7]{3,4}$"
+FORMAT_PATTERN: Final = "^(JSON|YAML|TOML|json|yaml|toml)$"
+_VALIDATE: Final = "A command that must accept the new content first. {path} stands for a copy with that content."
 _REQUIRED: Final[dict[str, Any]] = {"required": True, "minLength": 1}
 _PATH: Final[dict[str, Any]] = {"required": True, "pattern": "^/"}
 
@@ -85,6 +87,7 @@ class File(Model):
     owner: str | int | None = Field(default=None, description="User name or ID. Defaults to the original's, or root.")
     group: str | int | None = Field(default=None, description="Group name or ID. Defaults to the original's, or root.")
     state: Presence = Field(default=Presence.PRESENT, description="Whether the file is written or removed.")
+    validate_with: tuple[str, ...] = Field(default=(), alias="validate", description=_VALIDATE)
 
 
 class Line(Model):
@@ -93,9 +96,32 @@ class Line(Model):
     path: str = Field(default="", description="Absolute path of an existing file.", json_schema_extra=_PATH)
     line: str | None = Field(default=None, description="The whole line. It replaces the matching line, or is appended.")
     match: str | None = Field(
-        default=None, description="A regular expression in Python's syntax. It may match at most one line."
+        default=None, description="A regular expression in Python's syntax. Without all, it may match at most one line."
     )
     state: Presence = Field(default=Presence.PRESENT, description="Whether the line is written or removed.")
+    before: str | None = Field(
+        default=None, description="A regular expression. A new line goes before its first match, or else at the end."
+    )
+    all: bool | None = Field(default=None, description="Whether every matching line is replaced or removed.")
+    validate_with: tuple[str, ...] = Field(default=(), alias="validate", description=_VALIDATE)
+
+
+class ConfigFile(Model):
+    """Keys of an existing JSON, YAML or TOML file."""
+
+    path: str = Field(default="", description="Absolute path of an existing file.", json_schema_extra=_PATH)
+    format: str | None = Field(
+        default=None,
+        description="JSON, YAML or TOML. Defaults to what the content is.",
+        json_schema_extra={"pattern": FORMAT_PATTERN},
+    )
+    set: dict[str, Any] = Field(
+        default_factory=dict, description="Keys to set. Maps merge, other values replace. No key is split at a dot."
+    )
+    remove: tuple[tuple[str, ...], ...] = Field(
+        default=(), description="Keys to remove, each as the list of names that leads to it."
+    )
+    validate_with: tuple[str, ...] = Field(default=(), alias="validate", description=_VALIDATE)
 
 
 class KernelModule(Model):
@@ -151,6 +177,11 @@ class Host(Model):
     )
     files: tuple[File, ...] = Field(default=(), description="Whole files.")
     lines: tuple[Line, ...] = Field(default=(), description="Single lines of existing files.")
+    config_files: tuple[ConfigFile, ...] = Field(default=(), description="Keys of existing JSON, YAML or TOML files.")
+    kubelet: dict[str, Any] = Field(
+        default_factory=dict,
+        description="Fields of the KubeletConfiguration, such as maxPods. The interrupt must restart the kubelet.",
+    )
     kernel_modules: tuple[KernelModule, ...] = Field(default=(), description="Kernel modules to load or block.")
     sysctls: dict[str, str | int] = Field(
         default_factory=dict, description="Kernel settings by key, such as vm.swappiness."
@@ -183,6 +214,12 @@ class Host(Model):
         for file in declared.get("files", ()):
             file |= {name: str(file[name]) for name in ("owner", "group") if name in file}
             file |= {"mode": file["mode"][-4:].zfill(4)} if "mode" in file else {}
+        for line in declared.get("lines", ()):
+            if line.get("all") is False:
+                del line["all"]
+        for file in declared.get("configFiles", ()):
+            file |= {"format": file["format"].upper()} if "format" in file else {}
+        declared |= {name: _whole_numbers(declared[name]) for name in declared.keys() & {"configFiles", "kubelet"}}
         for script in declared.get("scripts", ()):
             script |= {name: text.replace("\r\n", "\n") for name, text in script.items()}
         return declared
@@ -193,3 +230,12 @@ class Host(Model):
         return {
             DECLARATION_FILE: json.dumps(self.declaration, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
         }
+
+
+def _whole_numbers(value: Any) -> Any:
+    """Write 1.0 as 1, as the API server does."""
+    if isinstance(value, dict):
+        return {name: _whole_numbers(each) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_whole_numbers(each) for each in value]
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 2**53 else value

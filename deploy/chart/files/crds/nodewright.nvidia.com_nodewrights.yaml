@@ -668,6 +668,13 @@ spec:
                                 - Present
                                 - Absent
                                 default: Present
+                              validate:
+                                description: A command that must accept the new content first. {path} stands for a copy with
+                                  that content.
+                                type: array
+                                items:
+                                  type: string
+                                x-kubernetes-list-type: atomic
                             required:
                             - path
                           x-kubernetes-list-type: atomic
@@ -685,7 +692,8 @@ spec:
                                 description: The whole line. It replaces the matching line, or is appended.
                                 type: string
                               match:
-                                description: A regular expression in Python's syntax. It may match at most one line.
+                                description: A regular expression in Python's syntax. Without all, it may match at most one
+                                  line.
                                 type: string
                               state:
                                 description: Whether the line is written or removed.
@@ -694,9 +702,65 @@ spec:
                                 - Present
                                 - Absent
                                 default: Present
+                              before:
+                                description: A regular expression. A new line goes before its first match, or else at the
+                                  end.
+                                type: string
+                              all:
+                                description: Whether every matching line is replaced or removed.
+                                type: boolean
+                              validate:
+                                description: A command that must accept the new content first. {path} stands for a copy with
+                                  that content.
+                                type: array
+                                items:
+                                  type: string
+                                x-kubernetes-list-type: atomic
                             required:
                             - path
                           x-kubernetes-list-type: atomic
+                        configFiles:
+                          description: Keys of existing JSON, YAML or TOML files.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              path:
+                                description: Absolute path of an existing file.
+                                type: string
+                                pattern: ^/
+                              format:
+                                description: JSON, YAML or TOML. Defaults to what the content is.
+                                type: string
+                                pattern: ^(JSON|YAML|TOML|json|yaml|toml)$
+                              set:
+                                description: Keys to set. Maps merge, other values replace. No key is split at a dot.
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              remove:
+                                description: Keys to remove, each as the list of names that leads to it.
+                                type: array
+                                items:
+                                  type: array
+                                  items:
+                                    type: string
+                                  x-kubernetes-list-type: atomic
+                                x-kubernetes-list-type: atomic
+                              validate:
+                                description: A command that must accept the new content first. {path} stands for a copy with
+                                  that content.
+                                type: array
+                                items:
+                                  type: string
+                                x-kubernetes-list-type: atomic
+                            required:
+                            - path
+                          x-kubernetes-list-type: atomic
+                        kubelet:
+                          description: Fields of the KubeletConfiguration, such as maxPods. The interrupt must restart the
+                            kubelet.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         kernelModules:
                           description: Kernel modules to load or block.
                           type: array
