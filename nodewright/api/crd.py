@@ -159,7 +159,7 @@ def _legacy(crd: dict[str, Any], *, kind: str, plural: str) -> dict[str, Any]:
             del drain_config["properties"][name]
     if packages := root["properties"]["spec"]["properties"].get("packages"):
         fields = packages["additionalProperties"]["properties"]
-        del fields["host"], fields["interruptPolicy"], fields["driftDetection"]
+        del fields["host"], fields["interruptPolicy"], fields["driftDetection"], fields["revertAfter"]
         fields["image"]["description"] = "Registry and repository, without tag and digest."
     columns = [
         each for each in version["additionalPrinterColumns"] if each["name"] in ("Status", "Age", "Complete Nodes")

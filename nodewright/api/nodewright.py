@@ -28,6 +28,8 @@ from nodewright.api.workloads import Pacing, Workloads
 
 # ADM-11 as an OpenAPI pattern; `validation` checks the same rule.
 CONTAINER_SHA_PATTERN: Final = "^(sha256:[0-9a-f]{64})?$"
+KUBELET_REVERT_AFTER: Final = 600.0
+"""The default of `revertAfter` for a package with `host.kubelet`, in seconds."""
 
 
 class Sequencing(StrEnum):
@@ -232,6 +234,11 @@ class Package(Model):
         description="Timeout of one attempt at a stage, or of a whole interrupt stage. 0 means no timeout.",
     )
     uninstall: Uninstall = Field(default_factory=Uninstall, description="Settings for uninstalling the package.")
+    revert_after: Duration | None = Field(
+        default=None,
+        description="The host undoes a change by itself if no pod confirms it within this time. At least 1m; 0 means "
+        "never. Defaults to 10m with host.kubelet, and otherwise to 0. Only for host packages.",
+    )
 
     def model_post_init(self, context: object, /) -> None:
         """Turn a host package into an ordinary one, so that the engine knows no item (HST-1, HST-2).
@@ -255,6 +262,15 @@ class Package(Model):
     def reboots_when_required(self) -> bool:
         """Whether the package has `host.rebootWhenRequired` (INS-9)."""
         return self.host is not None and bool(self.host.reboot_when_required)
+
+    @property
+    def revert_after_seconds(self) -> float:
+        """How long a change may go without confirmation, in seconds. 0 means that it needs none (RVT-1)."""
+        if self.host is None:
+            return 0.0
+        if self.revert_after is None:
+            return KUBELET_REVERT_AFTER if "kubelet" in self.host.declaration else 0.0
+        return _seconds(self.revert_after) or 0.0
 
     @property
     def image_reference(self) -> str:

@@ -34,6 +34,7 @@ from nodewright.api.nodewright import (
     config_key_matches,
 )
 from nodewright.api.quantities import QuantityError, parse_quantity
+from nodewright.api.revert_validation import revert_faults
 from nodewright.api.selectors import Canonical, LabelSelector, selector_faults
 from nodewright.api.shape import Fault, bounds_faults, child, entry, merge_faults, parse_leniently
 from nodewright.api.tolerations import toleration_faults
@@ -176,6 +177,7 @@ def _package_faults(name: str, package: Package, path: str) -> Iterator[Fault]:
     if package.host is None:
         yield from _config_faults(package, path)
     yield from inspection_faults(package, path)
+    yield from revert_faults(package, path)
     yield from environment_faults(package.env, child(path, "env"))
     if package.agent_image_override:
         yield from agent_image_faults(package.agent_image_override, child(path, "agentImageOverride"))

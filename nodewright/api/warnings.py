@@ -17,6 +17,7 @@ from nodewright.api.inspection_validation import inspection_warnings
 from nodewright.api.instants import NOT_AN_INSTANT, parse_instant
 from nodewright.api.keys import GROUP, PREFIX, URGENT_UNTIL
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, Sequencing
+from nodewright.api.revert_validation import revert_warnings
 from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import has_build_metadata
 from nodewright.api.workloads import BusyNodes
@@ -118,6 +119,7 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
     interrupted = [name for name, package in spec.packages.items() if package.interrupt or package.config_interrupts]
     if not spec.deployment_policy:
         yield from _budget_warnings(spec, interrupted)
+        yield from revert_warnings(spec)
     if interrupted and not spec.drain_config.ignore_daemon_sets:
         message = f"can make drains for package {interrupted[0]} endless, because DaemonSets recreate evicted pods"
         yield Fault("spec.drainConfig.ignoreDaemonSets", False, message)

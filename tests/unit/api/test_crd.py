@@ -155,7 +155,7 @@ def test_the_spec_has_every_field_of_the_contract_and_no_pause() -> None:
     }  # fmt: skip
     package = schema_of(CRDS[0], "spec.packages.*")
     assert set(package["properties"]) == {
-        "host", "driftDetection", "interruptPolicy",
+        "host", "driftDetection", "interruptPolicy", "revertAfter",
         "name", "version", "image", "containerSHA", "interrupt", "dependsOn", "configMap", "configInterrupts", "env",
         "agentImageOverride", "resources", "gracefulShutdown", "stageTimeout", "uninstall",
     }  # fmt: skip
@@ -252,4 +252,5 @@ def test_the_complete_sample_shows_every_field_but_alternatives_and_what_is_beyo
         "host",
         "driftDetection",
         "interruptPolicy",
+        "revertAfter",
     }

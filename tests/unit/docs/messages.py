@@ -396,6 +396,9 @@ def inspections() -> Iterator[Case]:
         {"packages": {"tuning": reboots | {"interrupt": {"type": "reboot"}}}},
         {"packages": {"tuning": reboots | {"host": {"sysctls": {"vm.swappiness": 1}}, "interruptPolicy": "IfNeeded"}}},
     )
+    protected = {"version": "1.2.3", "host": {"sysctls": {"vm.swappiness": 1}}}
+    yield from _spec("RVT-1", tuning(revertAfter="10m"), {"packages": {"tuning": protected | {"revertAfter": "5s"}}})
+    yield from _warned({"packages": {"tuning": protected | {"revertAfter": "10m"}}, "interruptionBudget": None})
     hourly = NodeWrightSpec.model_validate_json(json.dumps(tuning(driftDetection={"interval": "1h"})))
     yield Case("INS-4", lambda: [f"{each.path}: {each.message}" for each in rate_warnings(hourly, 5000)])
 

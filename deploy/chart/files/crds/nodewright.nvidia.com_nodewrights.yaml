@@ -1134,6 +1134,14 @@ spec:
                           description: 'Uninstall the package from every node. Requires enabled: true.'
                           type: boolean
                           default: false
+                    revertAfter:
+                      description: The host undoes a change by itself if no pod confirms it within this time. At least 1m;
+                        0 means never. Defaults to 10m with host.kubelet, and otherwise to 0. Only for host packages.
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
+                      x-kubernetes-int-or-string: true
                   required:
                   - version
                   anyOf:
