@@ -24,10 +24,10 @@ from typing import Final
 
 from nodewright.agent import durable, process
 from nodewright.agent.arguments import Interrupt
-from nodewright.agent.declared.contract import RESTORED_UNITS
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
+from nodewright.agent.settings import RESTORED_UNITS
 from nodewright.agent.shutdown import Shutdown
 from nodewright.agent.systemd import Systemd
 from nodewright.agent.tracing import Tracer

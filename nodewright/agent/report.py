@@ -18,6 +18,7 @@ LONGEST_MESSAGE: Final = 1000
 LONGEST_LOG_LINE: Final = 256 * 1024
 """The last line of the log repeats the report with more room, for `diff --hosts`."""
 _LONGEST_TEXT: Final = 120
+_MOST_WARNINGS: Final = 50
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,8 @@ class Report:
     result: str
     changes: Sequence[Change] = ()
     message: str = ""
+    warnings: Sequence[str] = ()
+    """Why items may have no effect (CFG-4)."""
 
     def encoded(self, limit: int) -> str:
         """Return one line of ASCII JSON within `limit` bytes. Changes that do not fit are only counted."""
@@ -72,6 +75,8 @@ class Report:
                 break
             body["changes"].append(fields)
             body["more"] -= 1
+        if warnings := _fitting(self.warnings, limit - len(_json(body)) - len(',"warnings":[]')):
+            body["warnings"] = warnings
         return _json(body)
 
 
@@ -79,6 +84,15 @@ def clipped(text: str) -> str:
     """Return a name or value as the termination message has it."""
     half = _LONGEST_TEXT // 2
     return text if len(text) <= _LONGEST_TEXT else f"{text[: half - 3]}...{text[-half:]}"
+
+
+def _fitting(warnings: Sequence[str], room: int) -> list[str]:
+    """Return the warnings that fit into that many bytes, and the number of the others."""
+    for count in range(min(len(warnings), _MOST_WARNINGS), -1, -1):
+        rest = [f"{len(warnings) - count} more in the log"] if count < len(warnings) else []
+        if len(_json(kept := [*warnings[:count], *rest])) <= room:
+            return kept
+    return []
 
 
 def _json(value: object) -> str:

@@ -8,6 +8,8 @@ from typing import Final
 
 ROOT_DIR: Final = "SKYHOOK_ROOT_DIR"
 LOG_DIR: Final = "SKYHOOK_LOG_DIR"
+RESTORED_UNITS: Final = "NODEWRIGHT_RESTORED_UNITS"
+"""Lists the services of an uninstall's interrupt that host packages declare."""
 RESOURCE_ID: Final = "SKYHOOK_RESOURCE_ID"
 DATA_DIR: Final = "SKYHOOK_DATA_DIR"
 WRITE_LOGS: Final = "SKYHOOK_AGENT_WRITE_LOGS"

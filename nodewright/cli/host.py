@@ -86,6 +86,10 @@ def _run_one(action: Action, package: HostPackage, declared: Package) -> int:
         say(str(difference))
     for item, reason in result.skipped.items():
         say(f"skipped {item}: {reason}")
+    for item, reason in result.unknown.items():
+        say(f"unknown {item}: {reason}")
+    for warning in result.warnings:
+        package.machine.output.warn(warning)
     if action != "diff" and package.machine.live:
         package.verify(declared.interrupt.type.value if declared.interrupt else "")
         if declared.interrupt and result.differences:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
+from nodewright.agent.settings import RESTORED_UNITS
+
+__all__ = ["FEATURE", "RESTORED_UNITS", "VARIABLE", "Assignment"]
+
 FEATURE: Final = "host-packages/v1"
 """`nodewright-agent --supports FEATURE` exits with 0 if the agent knows this contract."""
 VARIABLE: Final = "NODEWRIGHT_HOST_PACKAGE"
 """The environment variable with the `Assignment` as JSON."""
-RESTORED_UNITS: Final = "NODEWRIGHT_RESTORED_UNITS"
-"""The environment variable that lists the services of an uninstall's interrupt that host packages declare."""
 
 
 @dataclass(frozen=True)

@@ -38,8 +38,10 @@ def report_of(package: HostPackage, *, show_content: bool = False) -> Report:
     ]
     if _awaits_interrupt(package):
         changes.append(_UNFINISHED)
-    skipped = "; ".join(f"skipped {item}: {why}" for item, why in found.skipped.items())
-    return Report("differs" if changes else "same", changes, skipped)
+    notes = [f"cannot tell whether {item} is right: {why}" for item, why in found.unknown.items()]
+    notes += [f"skipped {item}: {why}" for item, why in found.skipped.items()]
+    result = "differs" if changes else "unknown" if found.unknown else "same"
+    return Report(result, changes, "; ".join(notes), found.warnings)
 
 
 def await_interrupt(package: HostPackage, difference: Difference) -> None:

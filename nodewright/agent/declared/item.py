@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.record import Record, Stored, digest
 from nodewright.agent.errors import AgentError
 
-if TYPE_CHECKING:
-    from nodewright.agent.declared.machine import Machine
+__all__ = ["Difference", "Item", "NotYetError", "Record", "digest", "item_of"]
 
 
 @dataclass(frozen=True)
@@ -41,42 +40,19 @@ class NotYetError(AgentError):
         self.where = where
 
 
-@dataclass
-class Record:
-    """What the host remembers about an item."""
-
-    item: Item
-    owners: dict[str, int] = field(default_factory=dict)
-    """The packages that want the item, each with the item's position in its declaration."""
-    original: Any = None
-    """The result of `Item.read` before the first write. None if the item was never written."""
-    notes: dict[str, Any] = field(default_factory=dict)
-
-
 @dataclass(frozen=True)
-class Item(ABC):
+class Item(Stored, ABC):
     """One thing on a host with its wanted state. A declared sysctl, for example, is a live value and a file.
 
-    The fields are stored on hosts as JSON, so a new field needs a default. `apply` and `restore` can be killed at any
-    point, and must be safe to repeat.
+    `apply` and `restore` can be killed at any point, and must be safe to repeat.
     """
 
-    TYPE: ClassVar[str]
     LIVE: ClassVar[bool] = True
     """Whether the item needs the running system, and not only its files."""
     ALWAYS_SAVED: ClassVar[bool] = False
     """Whether the original is saved even if the item is already right."""
     AFTER_INTERRUPT: ClassVar[bool] = False
     """Whether the item is applied again after the interrupt."""
-
-    label: str = field(compare=False)
-    """The entry of the declaration, such as `sysctls[vm.swappiness]`."""
-    target: str
-
-    @property
-    def key(self) -> str:
-        """Identifies the item's record. An edit that keeps the key keeps the original."""
-        return f"{self.TYPE} {self.target}"
 
     @property
     def scope(self) -> str:
@@ -103,6 +79,17 @@ class Item(ABC):
         """Raise AgentError if the host will not support the item once `leaving` is restored (HST-5)."""
         return
 
+    def warnings(self, machine: Machine) -> Iterable[str]:
+        """Yield why the item may have no effect, where that can be intended (CFG-4). Writes nothing.
+
+        A preview asks before `apply`, and a stage afterwards.
+        """
+        return ()
+
+    def doubt(self, machine: Machine, record: Record) -> str:
+        """Return why the item may be wrong although `compare` finds no difference, or "" (CFG-4). Writes nothing."""
+        return ""
+
     def tidy(self, machine: Machine) -> None:
         """Remove what a killed write left behind."""
         return
@@ -128,6 +115,7 @@ class Item(ABC):
         return Difference(self.label, "as declared", "the original", needs_interrupt=True)
 
 
-def digest(value: object) -> str:
-    """Return a short digest of JSON data."""
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:16]
+def item_of(record: Record) -> Item:
+    """Return a record's item with its behaviour."""
+    assert isinstance(record.item, Item)
+    return record.item

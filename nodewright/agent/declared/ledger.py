@@ -14,7 +14,7 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from nodewright.agent import durable
-from nodewright.agent.declared.item import Item, Record, digest
+from nodewright.agent.declared.record import Record, Stored, digest
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 
@@ -28,7 +28,7 @@ _FORMAT: Final = 1
 class Ledger:
     """The stored state. Changes reach the disk with `save`."""
 
-    def __init__(self, host: Host, types: Mapping[str, type[Item]]) -> None:
+    def __init__(self, host: Host, types: Mapping[str, type[Stored]]) -> None:
         self._host = host
         self.records: dict[str, Record] = {}
         self.declarations: dict[str, str] = {}
@@ -115,7 +115,7 @@ class Ledger:
             if each not in self._directories and not self._host.path(each).exists():
                 self._directories.append(each)
 
-    def _load(self, types: Mapping[str, type[Item]]) -> None:
+    def _load(self, types: Mapping[str, type[Stored]]) -> None:
         try:
             stored = json.loads(self._host.path(_FILE).read_bytes())
             if stored["format"] != _FORMAT:

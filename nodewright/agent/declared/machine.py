@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from nodewright.agent import disks, mounts, process
-from nodewright.agent.declared.item import Item, Record
 from nodewright.agent.declared.ledger import Ledger
+from nodewright.agent.declared.record import Record, Stored
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
@@ -62,7 +62,7 @@ class Machine:
     """Texts to hide in the output of programs."""
     run_scripts: bool = True
 
-    def record(self, item: Item) -> Record:
+    def record(self, item: Stored) -> Record:
         """Return the item's record, or a new one that is not in the ledger."""
         return self.ledger.records.get(item.key) or Record(item)
 

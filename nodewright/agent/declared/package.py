@@ -12,7 +12,7 @@ from typing import Any, Callable
 
 from nodewright.agent import mounts
 from nodewright.agent.declared import reboot_required
-from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
+from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest, item_of
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
@@ -30,6 +30,10 @@ class Comparison:
     differences: list[Difference] = field(default_factory=list)
     skipped: dict[str, str] = field(default_factory=dict)
     """The reason for each item that was not, or not fully, handled."""
+    warnings: list[str] = field(default_factory=list)
+    """Why items may have no effect (CFG-4)."""
+    unknown: dict[str, str] = field(default_factory=dict)
+    """The reason for each item that cannot be told to be right (CFG-4)."""
 
 
 @contextlib.contextmanager
@@ -67,11 +71,13 @@ class HostPackage:
         leaving = self._leaving(items)
         self._check(items, leaving)
         for record in filter(self._is_restored, leaving):
-            if not self._stays(record, result) and (removal := record.item.removal(record)):
+            if not self._stays(record, result) and (removal := item_of(record).removal(record)):
                 result.differences.append(removal)
         for item in items:
-            if not self._skips(item, result) and (difference := self._preview(item)):
-                result.differences.append(difference)
+            if not self._skips(item, result):
+                difference = self._preview(item)
+                result.differences += filter(None, [difference])
+                self._assess(item, result, is_same=difference is None)
         if REBOOT_ITEM in self.declaration and not self.leaves(REBOOT_ITEM):
             result.differences += filter(None, [reboot_required.compare(self.machine)])
         return result
@@ -82,7 +88,7 @@ class HostPackage:
         leaving = self._leaving(items)
         self._check(items, leaving)
         for record in ledger.records.values():
-            record.item.tidy(self.machine)
+            item_of(record).tidy(self.machine)
         for record in leaving:
             self._release(record, result)
         items = self._items()  # a restored link can lead elsewhere
@@ -96,12 +102,15 @@ class HostPackage:
             self._converge(item, position, result)
         self.machine.refresh()
         ledger.close()
+        for item in items:
+            if not self._skips(item, result):
+                self._assess(item, result, is_same=False)
         return result
 
-    def verify(self, interrupt: str) -> None:
+    def verify(self, interrupt: str) -> Comparison:
         """Raise AgentError for each difference that the coming interrupt cannot remove."""
-        problems = []
-        for each in self.compare().differences:
+        problems, result = [], self.compare()
+        for each in result.differences:
             if each.item == REBOOT_ITEM:
                 continue  # a request that survives its reboot is reported as drift (INS-9)
             if interrupt and each.awaits in (interrupt, "interrupt"):
@@ -113,6 +122,7 @@ class HostPackage:
                 problems.append(f"{each.item}: is {each.before}, expected {each.after}{advice}")
         if problems:
             raise AgentError("; ".join(problems))
+        return result
 
     def resume(self) -> None:
         """Apply the items that the interrupt may have undone."""
@@ -131,7 +141,7 @@ class HostPackage:
         """Return the records to give up, last first: the package's removed items, and abandoned ones in its way."""
         records, wanted = self.machine.ledger.records, {item.key for item in items}
         leaving = {key: each for key, each in records.items() if self.owner in each.owners and key not in wanted}
-        for item, other in conflicts(items, [each.item for each in records.values()]):
+        for item, other in conflicts(items, map(item_of, records.values())):
             record = records[other.key]
             for owner in filter(self._insists, self._others(record)):
                 name, _, package = owner.partition("/")
@@ -171,9 +181,9 @@ class HostPackage:
                     item.check(self.machine, restored)
                 except NotYetError as error:
                     earlier = [each for each in items[:position] if each.provides(error.where)]
-                    if not any(each.item.provides(error.where) and not each.item.LIVE for each in restored) and not any(
-                        not each.skipped(self.machine) and self._preview(each) for each in earlier
-                    ):
+                    if not any(
+                        each.provides(error.where) and not each.LIVE for each in map(item_of, restored)
+                    ) and not any(not each.skipped(self.machine) and self._preview(each) for each in earlier):
                         raise
 
     def _preview(self, item: Item) -> Difference | None:
@@ -186,6 +196,14 @@ class HostPackage:
                     raise
                 return Difference(item.label, "waiting for an earlier item", "as declared", needs_interrupt=True)
 
+    def _assess(self, item: Item, result: Comparison, *, is_same: bool) -> None:
+        """Add the item's warnings, and the doubt about one that shows no difference (CFG-4)."""
+        with self._naming(item):
+            found = (f"{item.label}: {self.machine.redacted(each)}" for each in item.warnings(self.machine))
+            result.warnings += [each for each in found if each not in result.warnings]
+            if is_same and (doubt := item.doubt(self.machine, self.machine.record(item))):
+                result.unknown[item.label] = self.machine.redacted(doubt)
+
     def _release(self, record: Record, result: Comparison) -> None:
         if self._others(record):
             del record.owners[self.owner]
@@ -193,9 +211,10 @@ class HostPackage:
         if record.original is not None:
             if self._stays(record, result):
                 return
-            with self._naming(record.item):
-                self._report(record.item.removal(record), result)
-                record.item.restore(self.machine, record)
+            item = item_of(record)
+            with self._naming(item):
+                self._report(item.removal(record), result)
+                item.restore(self.machine, record)
         self.machine.ledger.forget(record.item.key)
 
     def _converge(self, item: Item, position: int, result: Comparison) -> None:
@@ -208,7 +227,7 @@ class HostPackage:
                 item.check(machine, ())
             if record.original is None and (difference or item.ALWAYS_SAVED):
                 record.original = item.read(machine)
-            if item.conflicts(record.item):
+            if item.conflicts(item_of(record)):
                 record.owners.clear()
             record.item = item
             record.owners[self.owner] = position
@@ -226,7 +245,7 @@ class HostPackage:
 
     def _stays(self, record: Record, result: Comparison) -> bool:
         """Whether only the running system can restore the record."""
-        return record.item.LIVE and not self.machine.live and self._skips(record.item, result)
+        return item_of(record).LIVE and not self.machine.live and self._skips(item_of(record), result)
 
     def _report(self, difference: Difference | None, result: Comparison) -> None:
         if difference is not None:
