@@ -86,8 +86,8 @@ def _run_one(action: Action, package: HostPackage, declared: Package) -> int:
         say(str(difference))
     for item, reason in result.skipped.items():
         say(f"skipped {item}: {reason}")
-    for item, reason in result.unknown.items():
-        say(f"unknown {item}: {reason}")
+    for item in sorted(result.unknown.keys() - result.skipped.keys()):
+        say(f"cannot tell whether {item} is right: {result.unknown[item]}")
     for warning in result.warnings:
         package.machine.output.warn(warning)
     if action != "diff" and package.machine.live:

@@ -38,7 +38,11 @@ def report_of(package: HostPackage, *, show_content: bool = False) -> Report:
     ]
     if _awaits_interrupt(package):
         changes.append(_UNFINISHED)
-    notes = [f"cannot tell whether {item} is right: {why}" for item, why in found.unknown.items()]
+    notes = [
+        f"cannot tell whether {item} is right: {why}"
+        for item, why in found.unknown.items()
+        if item not in found.skipped
+    ]
     notes += [f"skipped {item}: {why}" for item, why in found.skipped.items()]
     result = "differs" if changes else "unknown" if found.unknown else "same"
     return Report(result, changes, "; ".join(notes), found.warnings)

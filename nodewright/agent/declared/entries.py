@@ -7,6 +7,7 @@ import errno
 import hashlib
 import os
 import stat
+import struct
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
@@ -17,6 +18,12 @@ from nodewright.agent.declared.machine import Machine
 from nodewright.agent.errors import AgentError
 
 SELINUX_LABEL: Final = "security.selinux"
+_ACL: Final = "system.posix_acl_access"
+_ACL_ENTRY: Final = struct.Struct("<HHI")
+_OWNER, _GROUP, _MASK, _OTHERS = 0x01, 0x04, 0x10, 0x20
+_OF_THE_CONTENT: Final = ("security.ima", "security.evm")
+_IN_MEMORY: Final = ("tmpfs", "ramfs")
+_TEMPORARY: Final = ("/run/", "/tmp/", "/var/tmp/")
 
 
 @dataclass(frozen=True)
@@ -63,7 +70,9 @@ def write(machine: Machine, target: str, entry: Entry) -> None:
     if not entry.fingerprint:
         durable.remove(path)
         return
+    created = [str(each) for each in PurePosixPath(target).parents if not machine.path(str(each)).is_dir()]
     machine.ledger.make_directory(str(PurePosixPath(target).parent))
+    _label(machine, created[::-1])
     with durable.replacing(path) as temporary:
         if entry.link is not None:
             durable.remove(temporary)
@@ -73,8 +82,35 @@ def write(machine: Machine, target: str, entry: Entry) -> None:
             create_private(temporary, entry.content or b"")
             _set_metadata(temporary, entry)
     durable.sync_directory(path.parent)
-    if machine.live and SELINUX_LABEL not in entry.attributes and machine.has("restorecon"):
-        machine.ask("restorecon", target)
+    _label(machine, [] if SELINUX_LABEL in entry.attributes else [target])
+
+
+def inherited(entry: Entry, mode: int) -> dict[str, str]:
+    """Return the extended attributes for a file that replaces the entry. Its ACL follows `mode`, as with chmod."""
+    attributes = {name: value for name, value in entry.attributes.items() if name not in _OF_THE_CONTENT}
+    if acl := bytes.fromhex(attributes.get(_ACL, "")):
+        rules = list(_ACL_ENTRY.iter_unpack(acl[4:]))
+        group = _MASK if any(tag == _MASK for tag, _, _ in rules) else _GROUP
+        bits = {_OWNER: mode >> 6 & 7, group: mode >> 3 & 7, _OTHERS: mode & 7}
+        packed = (_ACL_ENTRY.pack(tag, bits.get(tag, rights), whose) for tag, rights, whose in rules)
+        attributes[_ACL] = b"".join([acl[:4], *packed]).hex()
+    return attributes
+
+
+def volatile_mount(machine: Machine, target: str) -> str:
+    """Return the mount point of an entry that a reboot removes although its path looks permanent, or ""."""
+    if not machine.live or target.startswith(_TEMPORARY):
+        return ""
+    table = [line.split() for line in machine.text("/proc/1/mounts").splitlines()]
+
+    def mount_of(path: str) -> list[str]:
+        above = [row for row in table if len(row) > 3 and path.startswith(f"{row[1].rstrip('/')}/")]
+        return max(reversed(above), key=lambda row: len(row[1]), default=["", "", "", ""])
+
+    _, point, kind, options, *_ = mount_of(target)
+    if kind == "overlay":
+        kind = mount_of(options.partition("upperdir=")[2].partition(",")[0])[2]
+    return point if kind in _IN_MEMORY else ""
 
 
 def check_writable(machine: Machine, target: str) -> None:
@@ -123,6 +159,12 @@ def tidy(machine: Machine, target: str) -> None:
     temporary = durable.temporary_name(_path(machine, target))
     if os.path.lexists(temporary):
         durable.remove(temporary)
+
+
+def _label(machine: Machine, targets: list[str]) -> None:
+    """Give new entries the SELinux labels of their paths. Otherwise they have the label of their directory."""
+    if targets and machine.live and machine.has("restorecon") and (done := machine.ask("restorecon", *targets)).code:
+        machine.notices.append(f"{targets[-1]} may have the wrong SELinux label: {done.error()}")
 
 
 def _path(machine: Machine, target: str) -> Path:

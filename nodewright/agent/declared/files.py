@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from nodewright.agent.declared import entries
-from nodewright.agent.declared.entries import SELINUX_LABEL, Entry
+from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.errors import AgentError
@@ -87,6 +87,12 @@ class File(Item):
         self._content(machine)
         if not is_replaced(self.target, leaving) and self.compare(machine, machine.record(self)):
             entries.check_writable(machine, self.target)
+            machine.check_refresh(self.refresh)
+
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        is_present = self.source or self.content is not None or self.link is not None
+        if is_present and (mount := entries.volatile_mount(machine, self.target)):
+            yield f"{mount} is kept in memory, so a reboot undoes this; set reapplyOnReboot in the operator"
 
     def tidy(self, machine: Machine) -> None:
         entries.tidy(machine, self.target)
@@ -130,12 +136,13 @@ class File(Item):
         base = current if record.original is None else entries.saved(machine, self.key, record.original)
         if base.content is None:
             base = Entry(mode=0o644, uid=os.geteuid(), gid=os.getegid())
+        mode = int(self.mode, 8) if self.mode else base.mode
         return Entry(
             content,
-            mode=int(self.mode, 8) if self.mode else base.mode,
+            mode=mode,
             uid=_number(machine, self.owner, "/etc/passwd") if self.owner else base.uid,
             gid=_number(machine, self.group, "/etc/group") if self.group else base.gid,
-            attributes={name: value for name, value in base.attributes.items() if name == SELINUX_LABEL},
+            attributes=entries.inherited(base, mode),
         )
 
     def _replace(self, machine: Machine, record: Record, wanted: Entry) -> None:
@@ -145,7 +152,7 @@ class File(Item):
         if current.fingerprint not in (original.fingerprint, wanted.fingerprint, *record.notes.get("known", ())):
             entries.back_up(machine, self.target, current)
         record.notes["known"] = [current.fingerprint, wanted.fingerprint]
-        machine.needs_refresh(self.refresh)
+        machine.needs_refresh(self.refresh, self.key)
         machine.ledger.save()
         entries.write(machine, self.target, wanted)
 

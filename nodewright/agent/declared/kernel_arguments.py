@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from nodewright.agent.declared import grub_defaults, huge_pages
 from nodewright.agent.declared.files import HEADER, File
 from nodewright.agent.declared.item import Difference, Item, Record, digest
 from nodewright.agent.declared.machine import Machine
@@ -16,6 +18,7 @@ from nodewright.agent.errors import AgentError
 _PLAIN: Final = re.compile(r"[-\w.,:=/@+%]+", re.ASCII)
 _VARIABLE: Final = "GRUB_CMDLINE_LINUX_DEFAULT"
 """It comes last on the command line, and the recovery entries boot without it."""
+_REPEATABLE: Final = frozenset({"console", "hugepagesz", "hugepages", "crashkernel", "memmap", "modprobe.blacklist"})
 
 
 def items(declared: Sequence[str]) -> Iterator[Item]:
@@ -34,6 +37,16 @@ class _Arguments(Item):
         ours, theirs = self.target.split(), other.target.split()
         return _named(ours, _names(theirs)) != _named(theirs, _names(ours))
 
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        if not machine.live:
+            return
+        wanted, running = self.target.split(), machine.text("/proc/cmdline").split()
+        if "iommu=pt" in wanted and "iommu.passthrough" not in _names(wanted) and os.uname().machine == "aarch64":
+            yield "only x86 reads iommu=pt; write iommu.passthrough=1"
+        for name in sorted(_names(wanted) - _REPEATABLE) if _contains(running, wanted) else ():
+            if (last := _named(running, {name})[-1]) != _named(wanted, {name})[-1]:
+                yield f"{last} comes later on the command line, and may override the declared {name}"
+
     def _compare(self, machine: Machine, boot_entry: Sequence[str]) -> Difference | None:
         """Compare the next boot's arguments, and then the running kernel's."""
         wanted, running = self.target.split(), machine.text("/proc/cmdline").split()
@@ -43,7 +56,8 @@ class _Arguments(Item):
                 return Difference(
                     self.label, before, self.target, needs_interrupt=True, awaits=awaits, is_live=self._is_live(machine)
                 )
-        return None
+        before = " and ".join(huge_pages.missing(machine, wanted))
+        return Difference(self.label, f"a kernel with {before}", self.target, True, "interrupt") if before else None
 
     def _is_live(self, machine: Machine) -> bool:
         """Whether the running kernel has the arguments, and no later one overrides them."""
@@ -75,6 +89,11 @@ class GrubArguments(_Arguments):
         if machine.live and not machine.has("update-grub"):
             raise AgentError("the host has neither update-grub nor grubby; set the arguments with a script")
         self._file.check(machine, leaving)
+        if machine.live:
+            wanted, entry = self.target.split(), self._boot_entry(machine)
+            if not _contains(entry, wanted):
+                entry = [*_without(entry, leaving), *wanted]
+            huge_pages.check(machine, wanted, entry)
 
     def tidy(self, machine: Machine) -> None:
         self._file.tidy(machine)
@@ -97,7 +116,12 @@ class GrubArguments(_Arguments):
 
     def restore(self, machine: Machine, record: Record) -> None:
         self._file.restore(machine, record)
-        self._update(machine)
+        try:
+            self._update(machine)
+        except AgentError as error:
+            if _contains(self._boot_entry(machine), self.target.split()):
+                raise
+            machine.output.warn(f"{self.label}: {error}; ignored, because the boot entry lacks the arguments")
 
     @property
     def _file(self) -> File:
@@ -129,7 +153,16 @@ class GrubbyArguments(_Arguments):
         for each in self.target.split():
             if not _PLAIN.fullmatch(each):
                 raise AgentError(f"grubby cannot pass {each} on unchanged; set this argument with a script")
-        self._boot_entry(machine)
+        if not self._boot_entry(machine):
+            raise AgentError("grubby shows no boot entry, so it could not undo a change; use a script")
+        huge_pages.check(machine, self.target.split(), self.target.split())
+
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        yield from super().warnings(machine)
+        wanted, defaults = self.target.split(), machine.text(grub_defaults.PATH)
+        is_lacking = defaults and not _contains(grub_defaults.arguments(defaults), wanted)
+        if is_lacking and _contains(self._boot_entry(machine), wanted):
+            yield f"{grub_defaults.PATH} lacks the arguments, so newly generated boot entries will lack them"
 
     def read(self, machine: Machine) -> Any:
         found = self._boot_entry(machine)
@@ -139,15 +172,17 @@ class GrubbyArguments(_Arguments):
         return _named(found, _names(self.target.split()))
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
+        if "defaults" in record.notes:
+            return Difference(self.label, "partly written", self.target, needs_interrupt=True)
         return self._compare(machine, self._boot_entry(machine))
 
     def apply(self, machine: Machine, record: Record) -> None:
-        self._set(machine, _names(self.target.split()), self.target.split())
+        self._set(machine, record, _names(self.target.split()), self.target.split(), keep=True)
 
     def restore(self, machine: Machine, record: Record) -> None:
         kept = _names(each for other in self._others(machine) for each in other.item.target.split())
         names = _names(self.target.split()) - kept
-        self._set(machine, names, _named(record.original, names))
+        self._set(machine, record, names, _named(record.original, names), keep=False)
 
     def _others(self, machine: Machine) -> list[Record]:
         records = machine.ledger.records.values()
@@ -157,12 +192,30 @@ class GrubbyArguments(_Arguments):
         found = re.search(r'^args="(.*)"$', machine.run("grubby", "--info=DEFAULT"), re.MULTILINE)
         return found[1].split() if found else []
 
-    def _set(self, machine: Machine, names: set[str], arguments: list[str]) -> None:
-        if _named(self._boot_entry(machine), names) != arguments:
+    def _set(self, machine: Machine, record: Record, names: set[str], arguments: list[str], *, keep: bool) -> None:
+        entry = self._boot_entry(machine)
+        before = record.notes.setdefault("defaults", machine.text(grub_defaults.PATH))
+        machine.ledger.save()
+        # Without an entry, an earlier agent has left the arguments in GRUB's environment.
+        if names and (not entry or _named(entry, names) != arguments):
             # Remove by name: given a value, some versions remove the wrong one of several.
             added = [f"--args={' '.join(arguments)}"] if arguments else []
-            machine.run("grubby", "--update-kernel=ALL", f"--remove-args={' '.join(sorted(names))}", *added)
+            result = machine.ask("grubby", "--update-kernel=ALL", f"--remove-args={' '.join(sorted(names))}", *added)
             machine.flush()
+            if result.code and entry:
+                grub_defaults.repair(machine, before, self.target.split(), keep=False)
+                raise result.error()
+        grub_defaults.repair(machine, before, self.target.split(), keep=keep)
+        del record.notes["defaults"]
+
+
+def _without(entry: Sequence[str], leaving: Iterable[Record]) -> list[str]:
+    """Return the boot entry as it will be once these records are restored."""
+    text = f" {' '.join(entry)} "
+    for item in (each.item for each in leaving if isinstance(each.item, GrubArguments)):
+        head, _, tail = text.rpartition(f" {item.target} ")
+        text = f"{head} {tail}"
+    return text.split()
 
 
 def _names(arguments: Iterable[str]) -> set[str]:

@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 from collections.abc import Mapping
+from dataclasses import MISSING, fields
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -135,13 +136,19 @@ class Ledger:
             {
                 "format": _FORMAT,
                 "records": [
-                    {"type": each.item.TYPE, **vars(each), "item": vars(each.item)} for each in self.records.values()
+                    {"type": each.item.TYPE, **vars(each), "item": _fields(each.item)} for each in self.records.values()
                 ],
                 "declarations": self.declarations,
                 "pending": self.pending,
                 "directories": self._directories,
             }
         )
+
+
+def _fields(item: Stored) -> dict[str, object]:
+    """Leave out defaults, so that an older agent can read the ledger until an item uses a newer field."""
+    defaults = {each.name: each.default for each in fields(item)}
+    return {name: value for name, value in vars(item).items() if value != defaults.get(name, MISSING)}
 
 
 def create_private(path: Path, content: bytes) -> None:

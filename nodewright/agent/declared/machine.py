@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO, Callable, Final
 
 from nodewright.agent import disks, mounts, process
 from nodewright.agent.declared.ledger import Ledger
@@ -19,15 +20,19 @@ from nodewright.agent.output import Output
 
 UNITS: Final = "units"
 INITRAMFS: Final = "kernelModules"
-_REFRESHES: Final = {
+_REFRESHES: Final[Mapping[str, Sequence[Sequence[str]]]] = {
     UNITS: [("systemctl", "daemon-reload")],
-    INITRAMFS: [("update-initramfs", "-u"), ("dracut", "--force")],
+    INITRAMFS: [("update-initramfs", "-u", "-k", "all"), ("dracut", "--force", "--regenerate-all")],
 }
-"""The commands that make written files count. The first one that the host has is used."""
+"""The commands that make written files count. The first one that the host has is used.
+
+Every kernel's initramfs is rebuilt, because the next boot may start neither the running nor the newest one.
+"""
 
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _CLONE_NEWNS: Final = 0x20000
 _ERROR_LINES: Final = 4
+_FOLLOW_SECONDS: Final = 0.2
 _SHORTEST_SECRET: Final = 4
 
 
@@ -61,6 +66,10 @@ class Machine:
     secrets: Sequence[str] = ()
     """Texts to hide in the output of programs."""
     run_scripts: bool = True
+    wanted: Collection[str] = ()
+    """The keys of the items that the package declares."""
+    notices: list[str] = field(default_factory=list)
+    """What the user must know about the changes of this run, such as what an undo left (CFG-4)."""
 
     def record(self, item: Stored) -> Record:
         """Return the item's record, or a new one that is not in the ledger."""
@@ -90,12 +99,21 @@ class Machine:
 
     def ask(self, *command: str, environment: Mapping[str, str] | None = None) -> Result:
         """Run a tool of the host. Its output goes to files, so it can finish even if the agent is killed."""
+        return self._call(command, environment or {}, None)
+
+    def follow(self, *command: str, environment: Mapping[str, str] | None = None) -> Result:
+        """Run a tool as `ask` does, and log each line of its output as it appears."""
+        return self._call(command, environment or {}, lambda text: self.output.say(self.redacted(text)))
+
+    def _call(
+        self, command: Sequence[str], environment: Mapping[str, str], log: Callable[[str], None] | None
+    ) -> Result:
         assert self.live
         with _memory_file() as out, _memory_file() as err:
             try:
-                code = subprocess.call(
+                child = subprocess.Popen(
                     command,
-                    env={**self.environment, "PATH": PATH, "LC_ALL": "C", **(environment or {})},
+                    env={**self.environment, "PATH": PATH, "LC_ALL": "C", **environment},
                     stdin=subprocess.DEVNULL,
                     stdout=out,
                     stderr=err,
@@ -104,7 +122,9 @@ class Machine:
                 )
             except (OSError, subprocess.SubprocessError) as error:
                 raise AgentError(f"{command[0]} cannot be started on the host: {error}") from error
-            return Result(command[0], code, _read(out), _read(err))
+            if log is not None:
+                _follow(child, (out, err), log)
+            return Result(command[0], child.wait(), _read(out), _read(err))
 
     def run(self, *command: str) -> str:
         """Run a tool of the host and return its output. Raises AgentError if it fails."""
@@ -148,23 +168,75 @@ class Machine:
         """Make what the host's tools wrote durable."""
         disks.flush(self.host.root, self.output.warn)
 
-    def needs_refresh(self, name: str) -> None:
-        """Record, before a write, that a refresh must follow."""
-        if name and self.live and name not in self.ledger.pending:
-            self.ledger.pending.append(name)
+    def check_refresh(self, name: str) -> None:
+        """Raise an error if the refresh that follows a write would fail (HST-5)."""
+        boot = self.path("/boot")
+        if name != INITRAMFS or not self.live or not self._command(name) or not boot.is_dir():
+            return
+        found = os.statvfs(boot)
+        if found.f_flag & os.ST_RDONLY:
+            raise AgentError(
+                "/boot is read-only, so the initramfs cannot be rebuilt; use kernelArguments, or files for the rules"
+            )
+        needed = max((each.stat().st_size for each in boot.glob("initr*") if each.is_file()), default=0)
+        if found.f_bfree * found.f_frsize < needed:
+            raise AgentError(f"/boot lacks the {needed >> 20} MiB that a new initramfs needs; remove an old kernel")
+
+    def needs_refresh(self, name: str, key: str = "") -> None:
+        """Record, before a write, that a refresh must follow. `key` is that of the item which needs it."""
+        mark = f"{name} {key}".rstrip()
+        if name and self.live and mark not in self.ledger.pending:
+            self.ledger.pending.append(mark)
             self.ledger.save()
 
+    def awaited_refresh(self, key: str) -> str:
+        """Return the program that has yet to run for an item that was written, or ""."""
+        names = (name for name in _REFRESHES if self.live and f"{name} {key}" in self.ledger.pending)
+        return next((command[0] for command in map(self._command, names) if command), "")
+
     def refresh(self, names: Iterable[str] = tuple(_REFRESHES)) -> None:
-        """Run those of the refreshes that are pending."""
-        for name in names:
-            if self.live and name in self.ledger.pending:
-                for command in [each for each in _REFRESHES[name] if self.has(each[0])][:1]:
-                    self.output.say(f"running {' '.join(command)}")
-                    if (result := self.ask(*command)).code != 0:
-                        raise AgentError(f"{name}: {result.error()}")
-                    self.flush()
-                self.ledger.pending.remove(name)
-                self.ledger.save()
+        """Run the refreshes that the package's items need, or that a restored item has left.
+
+        A failure is an error only for an item that is still declared. It blocks no undo and no other package (CFG-5).
+        """
+        for name in names if self.live else ():
+            marks = {each.partition(" ")[2]: each for each in self.ledger.pending if each.partition(" ")[0] == name}
+            is_needed = any(key in self.wanted for key in marks)
+            done = [mark for key, mark in marks.items() if key not in self.ledger.records]
+            if not is_needed and not done:
+                continue
+            problem = self._run_refresh(name)
+            if problem and is_needed:
+                raise AgentError(f"{name}: {problem}")
+            if problem:
+                self.notices.append(f"{name}: restored files count only once this succeeds: {problem}")
+            self.ledger.pending = [e for e in self.ledger.pending if e not in (done if problem else marks.values())]
+            self.ledger.save()
+
+    def _run_refresh(self, name: str) -> str:
+        """Run a refresh, and return its error or ""."""
+        if command := self._command(name):
+            self.output.say(f"running {' '.join(command)}")
+            if (result := self.ask(*command)).code != 0:
+                return str(result.error())
+            self.flush()
+        return ""
+
+    def _command(self, refresh: str) -> Sequence[str]:
+        return next((each for each in _REFRESHES[refresh] if self.has(each[0])), ())
+
+
+def _follow(child: subprocess.Popen[bytes], files: Sequence[BinaryIO], log: Callable[[str], None]) -> None:
+    """Log the whole lines that are added to the files, until the program has ended."""
+    logged = dict.fromkeys((file.fileno() for file in files), 0)
+    while child.returncode is None:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            child.wait(_FOLLOW_SECONDS)
+        for descriptor, start in logged.items():
+            new = os.pread(descriptor, os.fstat(descriptor).st_size - start, start)
+            if whole := new[: new.rfind(b"\n") + 1] if child.returncode is None else new:
+                logged[descriptor] += len(whole)
+                log(whole.decode("utf-8", "replace"))
 
 
 def _enter(root: Path) -> None:

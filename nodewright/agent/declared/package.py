@@ -16,6 +16,7 @@ from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.scripts import Script
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.lock import alone
@@ -75,11 +76,16 @@ class HostPackage:
                 result.differences.append(removal)
         for item in items:
             if not self._skips(item, result):
-                difference = self._preview(item)
+                difference = self._preview(item) or self._unrefreshed(item)
                 result.differences += filter(None, [difference])
                 self._assess(item, result, is_same=difference is None)
+            elif self.machine.live and not self.leaves(item.label):
+                self._assess(item, result, is_same=True)
         if REBOOT_ITEM in self.declaration and not self.leaves(REBOOT_ITEM):
-            result.differences += filter(None, [reboot_required.compare(self.machine)])
+            try:
+                result.differences += filter(None, [reboot_required.compare(self.machine)])
+            except reboot_required.NoAnswerError as error:
+                result.unknown[REBOOT_ITEM] = str(error)
         return result
 
     def apply(self) -> Comparison:
@@ -88,7 +94,8 @@ class HostPackage:
         leaving = self._leaving(items)
         self._check(items, leaving)
         for record in ledger.records.values():
-            item_of(record).tidy(self.machine)
+            with contextlib.suppress(AgentError, OSError):  # it may be another package's (CFG-5)
+                item_of(record).tidy(self.machine)
         for record in leaving:
             self._release(record, result)
         items = self._items()  # a restored link can lead elsewhere
@@ -98,10 +105,11 @@ class HostPackage:
         for position, item in enumerate(items):
             if self.owner in (owners := self.machine.record(item).owners):
                 owners[self.owner] = position
-        for position, item in enumerate(items):
-            self._converge(item, position, result)
+        self._converge_all(items, result)
         self.machine.refresh()
         ledger.close()
+        result.warnings += self.machine.notices
+        self.machine.notices.clear()
         for item in items:
             if not self._skips(item, result):
                 self._assess(item, result, is_same=False)
@@ -135,7 +143,9 @@ class HostPackage:
         found = [item.on(self.machine) for item in items_of(self.declaration)]
         for item, other in conflicts(found, found):
             raise AgentError(f"{item.label}: overlaps with {other.label} on this host; keep one of them")
-        return list({item.key: item for item in found}.values())
+        by_key = {item.key: item for item in found}
+        self.machine.wanted = by_key.keys()
+        return list(by_key.values())
 
     def _leaving(self, items: Sequence[Item]) -> list[Record]:
         """Return the records to give up, last first: the package's removed items, and abandoned ones in its way."""
@@ -196,6 +206,10 @@ class HostPackage:
                     raise
                 return Difference(item.label, "waiting for an earlier item", "as declared", needs_interrupt=True)
 
+    def _unrefreshed(self, item: Item) -> Difference | None:
+        program = self.machine.awaited_refresh(item.key)
+        return Difference(item.label, f"waiting for {program}", "as declared", True) if program else None
+
     def _assess(self, item: Item, result: Comparison, *, is_same: bool) -> None:
         """Add the item's warnings, and the doubt about one that shows no difference (CFG-4)."""
         with self._naming(item):
@@ -216,6 +230,28 @@ class HostPackage:
                 self._report(item.removal(record), result)
                 item.restore(self.machine, record)
         self.machine.ledger.forget(record.item.key)
+
+    def _converge_all(self, items: Sequence[Item], result: Comparison) -> None:
+        """Apply the items. If earlier ones did not provide what one lacks, restore those that are new (HST-5)."""
+        ledger = self.machine.ledger
+        new = [item.key for item in items if item.key not in ledger.records]
+        for position, item in enumerate(items):
+            try:
+                self._converge(item, position, result)
+            except AgentError as error:
+                if isinstance(error.__cause__, NotYetError) and not isinstance(item, Script):
+                    self._give_up([ledger.records[key] for key in reversed(new) if key in ledger.records])
+                raise
+
+    def _give_up(self, records: Sequence[Record]) -> None:
+        self.machine.wanted = ()
+        try:
+            for record in records:
+                self._release(record, Comparison())
+            self.machine.refresh()
+            self.machine.ledger.close()
+        except AgentError as error:  # the item that the host does not support is the error to report
+            self.machine.output.warn(str(error))
 
     def _converge(self, item: Item, position: int, result: Comparison) -> None:
         if self._skips(item, result):

@@ -6,17 +6,36 @@ from typing import Final
 
 from nodewright.agent.declared.item import Difference
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
 from nodewright.agent.report import REBOOT_ITEM
 
 _FILES: Final = ("/run/reboot-required", "/var/run/reboot-required", "/run/reboot-needed")
+_WRITE_A_FILE: Final = ("apt-get", "zypper")
+
+
+class NoAnswerError(AgentError):
+    """The host cannot say whether it needs a reboot (CFG-4)."""
 
 
 def compare(machine: Machine) -> Difference | None:
     """Return a difference while the operating system asks for a reboot."""
     asker = next((each for each in _FILES if machine.path(each).exists()), "")
-    if not asker and machine.live and machine.has("needs-restarting"):
-        result = machine.ask("needs-restarting", "--reboothint")
-        if result.code and "Reboot is required" not in result.out:  # dnf's own errors also exit with 1
-            raise result.error()
-        asker = result.program if result.code else ""
+    if not asker and machine.live:
+        asker = _asking_program(machine)
     return Difference(REBOOT_ITEM, f"requested by {asker}", "rebooted", True, "reboot") if asker else None
+
+
+def _asking_program(machine: Machine) -> str:
+    if machine.has("needs-restarting"):
+        result = machine.ask("needs-restarting", "--reboothint")
+    elif any(map(machine.has, _WRITE_A_FILE)):
+        return ""
+    elif machine.has("dnf"):
+        result = machine.ask("dnf", "needs-restarting", "-r")
+    else:
+        raise NoAnswerError("the host has no apt-get, dnf or zypper that could ask for a reboot")
+    if result.code and "Reboot is required" not in result.out:  # dnf's own errors also exit with 1
+        if result.program == "dnf":
+            raise NoAnswerError(f"{result.error()}; dnf needs its plugin needs-restarting")
+        raise result.error()
+    return result.program if result.code else ""

@@ -29,8 +29,10 @@ class Script(Item):
     texts: dict[str, str]
 
     def skipped(self, machine: Machine) -> str:
-        unchecked = "check" in self.texts and not machine.run_scripts
-        return super().skipped(machine) or ("its check was not run" if unchecked else "")
+        return super().skipped(machine) or self.doubt(machine, machine.record(self))
+
+    def doubt(self, machine: Machine, record: Record) -> str:
+        return "its check was not run" if "check" in self.texts and not machine.run_scripts else ""
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         for part, text in self.texts.items():
