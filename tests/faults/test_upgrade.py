@@ -14,7 +14,7 @@ from tests.faults.world import BACKOFF_LIMIT, CR, package
 from tests.promises.capture import ran
 from tests.promises.history import MissingHistoryError, export
 
-RELEASE = "da11877"
+UPGRADES = [("da11877", "stop"), ("da11877", "kill"), ("c7612706", "stop"), ("c7612706", "kill")]
 OLD, NEW = "operator-old", "operator-new"
 NODES = [f"node-{number:03d}" for number in range(9)]
 PACKAGES = {
@@ -27,10 +27,10 @@ STAGES = (
 )  # fmt: skip
 
 
-@pytest.fixture(scope="module")
-def old_source(tmp_path_factory):
+@pytest.fixture
+def old_source(release, tmp_path_factory):
     try:
-        return export(RELEASE, tmp_path_factory.mktemp(RELEASE))
+        return export(release, tmp_path_factory.mktemp(release))
     except MissingHistoryError as error:
         if os.environ.get("CI"):
             pytest.fail(f"{error} (where CI is set a skip is a failure)", pytrace=False)
@@ -49,8 +49,8 @@ def start_old(world, source):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", ["stop", "kill"])
-async def test_a_new_operator_finishes_the_rollout_of_an_old_one_and_repeats_nothing(old_source, worlds, how):
+@pytest.mark.parametrize(("release", "how"), UPGRADES)
+async def test_a_new_operator_finishes_the_rollout_of_an_old_one_and_repeats_nothing(release, old_source, worlds, how):
     """At the change three nodes are complete, one runs `apply`, one runs `config`, and one has begun its reboot."""
     async with worlds(NODES) as world:
 
@@ -78,4 +78,5 @@ async def test_a_new_operator_finishes_the_rollout_of_an_old_one_and_repeats_not
         await world.check()
         assert Counter(ran(world.kubelets.ledger.entries)) == Counter(f"{n} {each}" for n in NODES for each in STAGES)
         found = world.plane.kubectl("get", "configmap", f"{CR}-base-1.0.0", "-n", NAMESPACE, "-o", "json")
-        assert keys.CONFIG_TRACKED not in json.loads(found)["metadata"]["annotations"], "the old code did not write it"
+        is_tracked = keys.CONFIG_TRACKED in json.loads(found)["metadata"]["annotations"]
+        assert is_tracked == (release != "da11877"), "the ConfigMap is still the one that the old code wrote"

@@ -2,13 +2,14 @@
 
 The release's own operator rolls out on its own embedded cluster and is stopped in each of the situations below. The
 objects go to `stored/COMMIT/SITUATION.jsonl`. The first line has the time and what ran on the hosts until then.
-This file is run with the old source on the path, so it imports only what every release has.
+The `capture*` files run in the old source, so this one imports only what every release has.
 """
 
 import asyncio
 import functools
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -27,6 +28,7 @@ KINDS = {
     "DeploymentPolicy": ("nodewright.nvidia.com", "v1alpha1", "deploymentpolicies"),
     "MaintenancePolicy": ("nodewright.nvidia.com", "v1alpha1", "maintenancepolicies"),
     "ConfigMap": ("", "v1", "configmaps"),
+    "ControllerRevision": ("apps", "v1", "controllerrevisions"),
     "Job": ("batch", "v1", "jobs"),
     "Pod": ("", "v1", "pods"),
     "PodDisruptionBudget": ("policy", "v1", "poddisruptionbudgets"),
@@ -364,6 +366,11 @@ def _has_health():
     return Path("nodewright/api/health.py").exists()
 
 
+def _has_rollback():
+    """Rollbacks, host packages and inspections were released together."""
+    return Path("nodewright/model/rollback.py").exists()
+
+
 async def record(situation):
     """The lines of a situation's file."""
     from nodewright.cli import simulated_operator
@@ -377,7 +384,8 @@ async def record(situation):
         cluster.start_operator(simulated_operator.real_operator(where, lambda cr, outcomes: None))
         scene = Scene(cluster)
         await situation(scene)
-        kinds = [kind for kind in KINDS if kind != "MaintenancePolicy" or _has_health()]
+        released = {"MaintenancePolicy": _has_health(), "ControllerRevision": _has_rollback()}
+        kinds = [kind for kind in KINDS if released.get(kind, True)]
         objects = [item for kind in kinds for item in scene.items(kind)]
         # The pods of Jobs whose success is recorded would be half of the file, and nothing reads them.
         done = {
@@ -398,10 +406,17 @@ def _record_all(folder):
         from controller_runtime.testing.virtual_time import run_virtually
 
     folder.mkdir(parents=True, exist_ok=True)
+    later = ()
+    if _has_rollback():
+        from tests.promises import capture_hosts, capture_revisions
+
+        capture_hosts.record_all(folder / "hosts")
+        later = capture_revisions.SITUATIONS
     for situation in (
         *ALWAYS,
         *(BEFORE_INTERRUPTS if first else SINCE_INTERRUPTS),
         *(SINCE_HEALTH if _has_health() else ()),
+        *later,
     ):
         lines = run_virtually(functools.partial(record, situation))
         text = "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
@@ -413,7 +428,10 @@ def main(commit):
 
     with tempfile.TemporaryDirectory() as folder:
         source = export(commit, Path(folder))
-        command = [sys.executable, __file__, "--into", str(STORED / commit)]
+        (source / "tests/promises").mkdir(parents=True, exist_ok=True)
+        for file in Path(__file__).parent.glob("capture*.py"):
+            shutil.copy(file, source / "tests/promises")
+        command = [sys.executable, "-m", "tests.promises.capture", "--into", str(STORED / commit)]
         subprocess.run(command, cwd=source, env={**os.environ, "PYTHONPATH": str(source)}, check=True)
 
 

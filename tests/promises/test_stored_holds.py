@@ -7,9 +7,15 @@ import pytest
 
 from tests.promises.capture import CR, NODES, PREFIX, SOAK_SECONDS, STORED, edit
 from tests.promises.test_stored_data import REBOOTED, each
-from tests.promises.upgraded import upgraded, virtually
+from tests.promises.upgraded import commits_with, upgraded, virtually
 
 HALTS = ("halted_by_check", "halted_by_stage", "halted_by_deleted_node")
+WITH_REVISION = [
+    (commit, path.stem)
+    for commit in commits_with("soaking")
+    for path in sorted((STORED / commit).glob("*.jsonl"))
+    if path.stem != "rollback_unseen"  # its status is older than the rollback
+]
 
 
 def reason(scene, condition):
@@ -21,11 +27,11 @@ def cordoned(scene):
     return [node["metadata"]["name"] for node in scene.items("Node") if node["spec"].get("unschedulable")]
 
 
-@pytest.mark.parametrize("situation", sorted(path.stem for path in (STORED / "1e09918").iterdir()))
+@pytest.mark.parametrize(("commit", "situation"), WITH_REVISION)
 @virtually
-async def test_the_revision_stays_the_same(situation):
+async def test_the_revision_stays_the_same(commit, situation):
     """HLT-2."""
-    async with upgraded("1e09918", situation) as scene:
+    async with upgraded(commit, situation) as scene:
         revision = scene.status["revision"]
         scene.request("PATCH", "NodeWright", f"{CR}/status", {"status": {"revision": None}})
         scene.start()
