@@ -18,7 +18,7 @@ from typing import Any
 import yaml
 from rich.console import Console
 
-from controller_runtime.testing.rules import Rule, parse_rule
+from controller_runtime.testing.rules import Rule
 from nodewright.api import keys
 from nodewright.api.instants import NOT_AN_INSTANT, parse_instant
 from nodewright.cli.output.simulation_text import Lines, LiveTable, print_line, print_summary
@@ -26,13 +26,14 @@ from nodewright.manifests.reader import ManifestError, Manifests, read_manifests
 from nodewright.simulator.busy_pods import with_busy_pods
 from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.durations import Durations, parse_durations
-from nodewright.simulator.health_rules import HealthRule, parse_health_rule
+from nodewright.simulator.health_rules import HealthRule
 from nodewright.simulator.later_manifests import Later, read_later
 from nodewright.simulator.made_nodes import MadeNodes, NodesError, make_nodes, read_nodes
 from nodewright.simulator.made_pods import MadePods, PodsError, make_pods, read_pods
 from nodewright.simulator.policy_nodes import parse_domains, policy_notes, with_policy_labels
 from nodewright.simulator.report import render
-from nodewright.simulator.simulated_hosts import HostRule, parse_host_rule
+from nodewright.simulator.simulated_hosts import HostRule
+from nodewright.simulator.simulated_machines import FailRule, parse_fail_rule
 from nodewright.simulator.simulation_run import Played, Request, play
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.words import counted, printable
@@ -290,9 +291,9 @@ def _with_busy(options: Options, pods: MadePods, nodes: MadeNodes, manifests: Ma
         raise UsageError(f"--busy: {error}") from error
 
 
-def _rules(options: Options) -> list[Rule | HealthRule | HostRule]:
+def _rules(options: Options) -> list[FailRule]:
     try:
-        return [parse_health_rule(text) or parse_host_rule(text) or parse_rule(text) for text in options.fail]
+        return [parse_fail_rule(text) for text in options.fail]
     except ValueError as error:
         raise UsageError(f"--fail: {error}") from error
 

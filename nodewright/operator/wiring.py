@@ -90,7 +90,7 @@ async def run(settings: Settings, *, kubeconfig: Path | None = None, context: st
         return await operate(settings, config)
 
 
-async def operate(settings: Settings, config: ClientConfig) -> int:
+async def operate(settings: Settings, config: ClientConfig, engine: Callable[[PlanSettings], Planner] = Engine) -> int:
     """Run the operator against the API server of `config`. Return 0 after a clean stop, or 1 after a failure."""
     clock, version = SystemClock(), nodewright.__version__
     metrics = RuntimeMetrics(clock=clock)
@@ -104,7 +104,13 @@ async def operate(settings: Settings, config: ClientConfig) -> int:
             _log.info("starting operator %s in namespace %s, API server %s", version, settings.namespace, config.server)
             checks.start_soon(warn_if_unsupported, reader)
             outside = Outside(
-                reader=reader, writer=writer, metrics=metrics, tracing=tracing, clock=clock, identity=_identity()
+                reader=reader,
+                writer=writer,
+                metrics=metrics,
+                tracing=tracing,
+                clock=clock,
+                identity=_identity(),
+                engine=engine,
             )
             linger = linger_of(settings, os.environ)
             code = await serve(settings, outside, elector=elector, handle_signals=True, linger=linger)

@@ -9,10 +9,12 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final, Protocol, Self
+
+import msgspec
 
 from controller_runtime.clock import Clock
-from controller_runtime.testing.api_server import ApiServer, EmbeddedClient
+from controller_runtime.testing.api_server import ApiRequest, ApiServer, EmbeddedClient
 from controller_runtime.testing.controllers import Controllers, ControllerSettings
 from controller_runtime.testing.controllers.controllers import CONFIG_MAP
 from controller_runtime.testing.kubelets import Kubelets, NodeTemplate, Timing
@@ -45,6 +47,21 @@ _PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
 
 Operator = Callable[[ApiServer, Clock], Awaitable[object]]
 """Runs an operator against the server until cancelled."""
+
+
+class SimulatedCluster(Protocol):
+    """What simulated hosts need of their cluster. `EmbeddedCluster` provides it, and so does the playground."""
+
+    @property
+    def clock(self) -> Clock:
+        """The cluster's clock."""
+
+    @property
+    def kubelets(self) -> Kubelets | None:
+        """The simulated kubelets, once they have started."""
+
+    def patch(self, path: str, body: Mapping[str, Any], type_: str) -> None:
+        """Patch an object. Patches are applied in order, and one for a missing object has no effect."""
 
 
 class EmbeddedCluster:
@@ -89,6 +106,11 @@ class EmbeddedCluster:
             RefusalError: the API server rejects the object.
         """
         return self.server.load(item)
+
+    def patch(self, path: str, body: Mapping[str, Any], type_: str) -> None:
+        """Patch an object. `type_` is `merge-patch` or `strategic-merge-patch`."""
+        encoded, content_type = msgspec.json.encode(body), f"application/{type_}+json"
+        self.server.handle(ApiRequest(method="PATCH", path=path, body=encoded, content_type=content_type))
 
     def client(self, name: str) -> EmbeddedClient:
         """Return a client of the embedded API server, with `name` as its user agent."""

@@ -27,12 +27,12 @@ from controller_runtime.testing.control_plane import (
     KeeperError,
 )
 from controller_runtime.testing.control_plane.cluster import kubectl_or_none
-from controller_runtime.testing.rules import parse_rule
 from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.embedded_process import EmbeddedProcess
 from nodewright.simulator.installation import DEPLOY, install
 from nodewright.simulator.processes import ProcessError, Processes
 from nodewright.simulator.rollout_view import RolloutView, summary
+from nodewright.simulator.simulated_machines import parse_fail_rule
 from nodewright.words import counted
 
 SAMPLE: Final = DEPLOY / "samples" / "demo.yaml"
@@ -65,15 +65,15 @@ def _run(options: argparse.Namespace, console: Console, stack: contextlib.ExitSt
     cluster = stack.enter_context(_cluster(options, console))
     operator_kubeconfig = install(cluster)
     processes = stack.enter_context(Processes())
-    running = ["operator"]
+    running, environment = ["operator"], {"LOG_FORMAT": "console"}
     if options.nodes:
         console.print(f"Starting {counted(options.nodes, 'simulated node')} and the operator …")
-        step = ["--step-seconds", str(options.step_seconds)]
-        rules = [argument for rule in options.rule for argument in ("--rule", rule)]
+        nodes = [str(cluster.admin_kubeconfig), f"--nodes={options.nodes}", f"--step-seconds={options.step_seconds}"]
+        rules = [f"--rule={rule}" for rule in options.rule]
         logs = ["--serve-logs"] if isinstance(cluster, ControlPlane) else []  # only it can ask these kubelets
-        processes.start_kubelets(cluster.admin_kubeconfig, nodes=options.nodes, arguments=[*step, *rules, *logs])
-        running.append("kubelets")
-    processes.start_operator(operator_kubeconfig, environment={"LOG_FORMAT": "console"})
+        processes.start_operator_with_nodes(operator_kubeconfig, [*nodes, *rules, *logs], environment=environment)
+    else:
+        processes.start_operator(operator_kubeconfig, environment=environment)
     if options.demo:
         _watch_rollout(cluster, processes, running, console, within=options.within)
     else:
@@ -172,7 +172,7 @@ def _file(text: str) -> Path:
 def _rule(text: str) -> str:
     """Validate a `--rule` value early, so that a typo is reported before the control plane starts."""
     try:
-        parse_rule(text)
+        parse_fail_rule(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from error
     return text
@@ -186,7 +186,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--embedded", action="store_true", help="use the embedded cluster, which needs no Go; overrides --kubeconfig")
     add("--kubeconfig", type=_file, help="admin kubeconfig of an existing test cluster, such as kind")
     add("--step-seconds", type=float, default=0.5, help="how long a simulated container runs (default 0.5)")
-    add("--rule", type=_rule, action="append", default=[], help="rule for the simulated kubelets; repeatable")
+    add("--rule", type=_rule, action="append", default=[], help="a rule as for `simulate --fail`; repeatable")
     add("--within", type=float, default=300.0, help="timeout of --demo, in seconds (default 300)")
     return parser
 

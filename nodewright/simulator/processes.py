@@ -59,6 +59,14 @@ class Processes:
         settings = {"AGENT_IMAGE": AGENT_IMAGE, **_NO_PORTS, **(environment or {})}
         return self.start(name, ["-m", "nodewright", "operator", "--kubeconfig", str(kubeconfig)], environment=settings)
 
+    def start_operator_with_nodes(
+        self, kubeconfig: Path, arguments: Sequence[str], *, environment: Mapping[str, str]
+    ) -> int:
+        """Start the module ``playground_nodes`` under the name ``operator``, and wait until its nodes exist."""
+        command = ["-m", "nodewright.simulator.playground_nodes", str(kubeconfig), *arguments]
+        settings = {"AGENT_IMAGE": AGENT_IMAGE, **_NO_PORTS, **environment}
+        return self._start_and_wait("operator", command, 120.0, settings)
+
     def start_kubelets(
         self,
         kubeconfig: Path,
@@ -82,8 +90,11 @@ class Processes:
             str(nodes),
             *arguments,
         ]
+        return self._start_and_wait(name, command, within, {})
+
+    def _start_and_wait(self, name: str, command: Sequence[str], within: float, environment: Mapping[str, str]) -> int:
         began = self.log(name).stat().st_size if self.log(name).exists() else 0
-        pid = self.start(name, command)
+        pid = self.start(name, command, environment=environment)
         deadline = time.monotonic() + within
         while b"ready" not in self.log(name).read_bytes()[began:].split():
             self.check_running(name)

@@ -6,9 +6,6 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-import msgspec
-
-from controller_runtime.testing.api_server import ApiRequest
 from controller_runtime.testing.rules import RuleSet, Step
 from nodewright.api import keys
 from nodewright.api.health import Check
@@ -17,13 +14,13 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.quantities import parse_quantity
 from nodewright.model.checked_pods import CheckedPod, CheckedPodStatus, PodQuery
 from nodewright.model.health import health_of
-from nodewright.model.hooks import HookCall, HookReply, Verdict
+from nodewright.model.hooks import HookCall, HookReplies, HookReply, Verdict
 from nodewright.model.objects import Condition, Node, ObjectMeta, PodSpec
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import Snapshot
 from nodewright.model.times import rfc3339
-from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
+from nodewright.simulator.embedded_cluster import NODEWRIGHT, SimulatedCluster
 from nodewright.simulator.health_rules import Harm, HealthRule
 from nodewright.words import counted
 
@@ -71,22 +68,22 @@ def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> 
 class _Replies(Mapping[HookCall, HookReply]):
     """The simulated responses of hooks.
 
-    Hooks allow everything, except that a `Health` hook denies a node if a `--fail` rule says so.
+    A `Health` hook denies a node if a `--fail` rule says so. Other calls get the `real` response, or are allowed.
     """
 
-    def __init__(self, denied: Container[tuple[str, str]]) -> None:
-        self._denied = denied
+    def __init__(self, denied: Container[tuple[str, str]], real: HookReplies | None) -> None:
+        self._denied, self._real = denied, real
 
     def __getitem__(self, call: HookCall) -> HookReply:
         if call.hook.when is When.HEALTH and (call.hook.name, call.node) in self._denied:
             return HookReply(Verdict.DENIED, "denied by a --fail rule")
-        return HookReply(Verdict.ALLOWED)
+        return HookReply(Verdict.ALLOWED) if self._real is None else self._real[call]
 
     def __iter__(self) -> Iterator[HookCall]:
-        return iter(())
+        return iter(self._real or ())
 
     def __len__(self) -> int:
-        return 0
+        return len(self._real or ())
 
 
 class SimulatedHealth:
@@ -97,8 +94,13 @@ class SimulatedHealth:
     """
 
     def __init__(
-        self, cluster: EmbeddedCluster, specs: Mapping[str, NodeWrightSpec], rules: Sequence[HealthRule]
+        self,
+        cluster: SimulatedCluster,
+        specs: Mapping[str, NodeWrightSpec],
+        rules: Sequence[HealthRule],
+        approves: bool = True,
     ) -> None:
+        self._approves = approves
         self._cluster = cluster
         self._specs = specs
         self._rules = [(each, RuleSet([each.rule])) for each in rules]
@@ -121,7 +123,7 @@ class SimulatedHealth:
             snapshot,
             checked_pods=self._pods_on,
             devices=self._devices_on,
-            hooks=_Replies(self.denied) if self.denied else None,
+            hooks=_Replies(self.denied, snapshot.hooks) if self.denied else snapshot.hooks,
         )
 
     def _devices_on(self, driver: str, node: str) -> int:
@@ -138,7 +140,7 @@ class SimulatedHealth:
             return
         for name, outcome in outcomes.items():
             code = None if outcome.reason is None else outcome.reason.code
-            if code is Code.APPROVAL_REQUIRED and outcome.reason is not None:
+            if self._approves and code is Code.APPROVAL_REQUIRED and outcome.reason is not None:
                 loop.call_soon(self._approve, cr, outcome.reason.release)
             if self._codes.get((cr, name)) is code:
                 continue
@@ -193,18 +195,14 @@ class SimulatedHealth:
             self._pods[check.pod.query, node.name] = pod
         elif check.hook is not None:
             (self.denied.discard if rule is None else self.denied.add)((check.hook, node.name))
-        self._patch(f"/api/v1/nodes/{node.name}/status", {"status": status}, "strategic-merge-patch")
+        self._cluster.patch(f"/api/v1/nodes/{node.name}/status", {"status": status}, "strategic-merge-patch")
 
     def _approve(self, cr: str, release: str) -> None:
         found = _APPROVAL.search(release)
         if found is not None and self._approved.get(cr) != found[1]:
             self._approved[cr] = found[1]
             body = {"metadata": {"annotations": {keys.APPROVED: found[1]}}}
-            self._patch(NODEWRIGHT.path(name=cr), body, "merge-patch")
-
-    def _patch(self, path: str, body: Mapping[str, Any], type_: str) -> None:
-        encoded, content_type = msgspec.json.encode(body), f"application/{type_}+json"
-        self._cluster.server.handle(ApiRequest(method="PATCH", path=path, body=encoded, content_type=content_type))
+            self._cluster.patch(NODEWRIGHT.path(name=cr), body, "merge-patch")
 
 
 def _amount(cr: str, node: Node, resource: str, rule: HealthRule | None) -> str:

@@ -1,4 +1,4 @@
-"""Simulates what inspections find (INS-10). A host lacks a package until its stage has run, unless a rule says more."""
+"""Simulates what inspections find (INS-10). A host has what its stages have written, unless a rule says more."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -8,10 +8,14 @@ from typing import Final
 from controller_runtime.testing.rules import Kind, Outcome, Rule, RuleSet, Step, parse_rule
 from nodewright.agent.report import EXIT_CODES, LONGEST_MESSAGE, NEEDS_INTERRUPT, REBOOT_ITEM, Change, Report
 from nodewright.api import keys
+from nodewright.api.host import Host
 from nodewright.api.nodewright import NodeWrightSpec, Package
-from nodewright.api.status import Stage, State
+from nodewright.api.status import Stage, State, Status
+from nodewright.model.node_state import Entry
 from nodewright.model.outcome import NodeOutcome
+from nodewright.simulator.host_memory import HostMemory, Place, change_of, settings_of
 from nodewright.words import counted
+from nodewright.workloads.configmaps import config_digest
 
 _FORM: Final = re.compile(r"(.*):(already_right|drift)((?:[=,].*)?)", re.DOTALL)
 _KEYS: Final = ("cr", "package", "version", "node")
@@ -19,9 +23,6 @@ _SECONDS: Final = 3.0
 """How long an inspection runs."""
 _RECORDED_SECONDS: Final = 30.0
 """By then, the operator has acted on a result."""
-
-_Place = tuple[str, str, str]
-"""A NodeWright, a package and a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,54 +51,92 @@ def parse_host_rule(text: str) -> HostRule | None:
 
 
 class SimulatedHosts:
-    """The state of the hosts. `specs` has the current spec of each NodeWright."""
+    """The state of the hosts. `specs` has the current spec of each NodeWright.
+
+    With `defers_drift`, a drift whose time has passed before the package is complete on the node happens afterwards.
+    """
 
     def __init__(
-        self, specs: Mapping[str, NodeWrightSpec], rules: Sequence[HostRule], now: Callable[[], float]
+        self,
+        specs: Mapping[str, NodeWrightSpec],
+        rules: Sequence[HostRule],
+        now: Callable[[], float],
+        defers_drift: bool = False,
     ) -> None:
-        self._specs, self._now = specs, now
+        self._specs, self._now, self._defers_drift = specs, now, defers_drift
         self._rules = [(each.at, RuleSet([each.rule])) for each in rules]
         self._outcomes: dict[tuple[str, str], NodeOutcome] = {}
-        self._right: dict[tuple[_Place, str], bool] = {}
-        self._drifts: dict[_Place, set[float]] = {}
-        self._found: set[_Place] = set()
+        self._right: dict[tuple[Place, str], bool] = {}
+        self._drifts: dict[Place, set[float]] = {}
+        self._deferred: dict[Place, set[float]] = {}
+        self._scheduled: set[tuple[Place, float]] = set()
+        self._found: set[Place] = set()
+        self.memory = HostMemory()
         self.found_at = 0.0
         """When an inspection last found new drift."""
 
     def observe(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
         """Follow the nodes' state, and apply the rules once for each node and version."""
+        self._outcomes.update(((cr, node), outcome) for node, outcome in outcomes.items())
         for name, package in self._specs[cr].packages.items():
-            for node, outcome in outcomes.items() if package.drift_detection or package.interrupts_if_needed else ():
-                self._outcomes[cr, node], place = outcome, (cr, name, node)
-                if (place, package.version) in self._right:
-                    continue
-                step = Step(node=node, pod=node, cr=cr, package=name, version=package.version, container=name)
-                times = {at for at, rules in self._rules if rules.decide(step)}
-                self._right[place, package.version] = None in times
-                if later := {at for at in times if at is not None and at >= self._now()}:
-                    self._drifts.setdefault(place, set()).update(later)
+            is_inspected = package.drift_detection or package.interrupts_if_needed
+            for node, outcome in outcomes.items() if is_inspected or package.host is not None else ():
+                place, entry = (cr, name, node), outcome.entries.get(f"{name}|{package.version}")
+                if is_inspected or self._defers_drift:
+                    self._apply_rules(place, package.version)
+                if entry is not None and _has_applied(entry, package):  # also in an imported state
+                    self.memory.write(place, package.host)
+                    if outcome.status is Status.COMPLETE and place in self._deferred:
+                        self._drifts.setdefault(place, set()).update(self._deferred.pop(place))
+
+    def _apply_rules(self, place: Place, version: str) -> None:
+        if (place, version) in self._right:
+            return
+        cr, name, node = place
+        step = Step(node=node, pod=node, cr=cr, package=name, version=version, container=name)
+        times = {at for at, rules in self._rules if rules.decide(step)}
+        self._right[place, version] = None in times
+        for at in times:
+            if at is not None and (place, at) not in self._scheduled and (self._defers_drift or at >= self._now()):
+                self._scheduled.add((place, at))
+                (self._deferred if self._defers_drift else self._drifts).setdefault(place, set()).add(at)
 
     def decide(self, step: Step) -> Outcome | None:
         """Return how a container ends, if the host decides that."""
         place, outcome = (step.cr, step.package, step.node), self._outcomes.get((step.cr, step.node))
-        if not step.work or outcome is None or (package := self._package(place)) is None:
+        if not step.work or outcome is None:
             return None
-        entry = outcome.entries.get(f"{step.package}|{package.version}")
-        past = {at for at in self._drifts.get(place, ()) if at <= self._now()}
-        is_applied = entry is not None and (entry.state is State.COMPLETE or entry.is_repair)
-        is_right = is_applied or self._right.get((place, package.version))
-        changes = [each for each in _changes(package) if past or not (is_right or each.item == REBOOT_ITEM)]
+        if step.stage == Stage.UNINSTALL:
+            self.memory.write(place, None)
+        if step.stage not in (keys.INSPECT_STAGE, Stage.CONFIG) or (package := self._package(place)) is None:
+            return None
+        past, changes = self._past(place), self._changes(place, package.version, package.host)
         if step.stage == keys.INSPECT_STAGE:
             if past and place not in self._found:
                 self._found.add(place)
                 self.found_at = self._now()
             return _reported(changes)
-        if step.stage == Stage.CONFIG and past:
+        if past:
+            entry = outcome.entries.get(f"{step.package}|{package.version}")
             if entry is not None and entry.skips_interrupt and any(each.interrupt for each in changes):
                 return Outcome(kind=Kind.FAIL, exit_code=NEEDS_INTERRUPT, message="the node needs the interrupt")
             self._drifts[place] -= past
             self._found.discard(place)
+        self.memory.write(place, package.host)
         return None
+
+    def preview(self, place: Place, version: str, host: Host) -> Outcome:
+        """Return how the inspection of a declaration ends that need not be applied to the cluster (INS-3)."""
+        self._apply_rules(place, version)
+        return _reported(self._changes(place, version, host))
+
+    def _past(self, place: Place) -> set[float]:
+        return {at for at in self._drifts.get(place, ()) if at <= self._now()}
+
+    def _changes(self, place: Place, version: str, host: Host | None) -> list[Change]:
+        if self._past(place):
+            return _drifted(host)
+        return [] if host is None or self._right.get((place, version)) else self.memory.changes(place, host)
 
     def next_drift(self) -> float | None:
         """Return the time of the first drift that an inspection has yet to find. It gets two intervals for that."""
@@ -126,13 +165,21 @@ class SimulatedHosts:
             nodes = counted(sum(place[:2] == (cr, name) for place in self._found), "node")
             yield f"{cr}: package {name} has drifted on {nodes}; this is reported, and was not repaired"
 
-    def _package(self, place: _Place) -> Package | None:
+    def _package(self, place: Place) -> Package | None:
         return self._specs[place[0]].packages.get(place[1])
 
 
-def _changes(package: Package) -> list[Change]:
-    kinds = ["checks"] if package.host is None else package.host.declaration
-    return [Change(kind, "different", "as declared", interrupt=kind != "sysctls") for kind in kinds]
+def _has_applied(entry: Entry, package: Package) -> bool:
+    """Whether the entry shows that `config` has succeeded with the package's present configuration."""
+    is_done = entry.state is State.COMPLETE and entry.stage in (Stage.CONFIG, Stage.POST_INTERRUPT)
+    return is_done and entry.config in ("", config_digest(package.config_map))
+
+
+def _drifted(host: Host | None) -> list[Change]:
+    if host is None:
+        return [change_of("checks", "failing", "passing")]
+    changes = [change_of(label, "changed by hand", each.shown) for label, each in settings_of(host).items()]
+    return [*changes, change_of(REBOOT_ITEM, "reboot required", "rebooted")] if host.reboot_when_required else changes
 
 
 def _reported(changes: Sequence[Change]) -> Outcome:

@@ -1,4 +1,4 @@
-"""Runs the real operator on an embedded cluster, and reports the result of each reconcile to the simulation."""
+"""Runs the real operator on simulated nodes, and reports the result of each reconcile to the simulation."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, Protocol
@@ -8,12 +8,14 @@ from controller_runtime.observability.metrics import RuntimeMetrics
 from controller_runtime.observability.protocols import SILENT
 from controller_runtime.observability.tracing import set_up_tracing
 from controller_runtime.testing.api_server import ApiServer, EmbeddedClient
+from controller_runtime.transport import ClientConfig
 from nodewright.engine.plan import Engine
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import PlanSettings, Snapshot
+from nodewright.operator.reporting import logs
 from nodewright.operator.settings import Settings
-from nodewright.operator.wiring import Outside, serve
+from nodewright.operator.wiring import Outside, operate, serve
 from nodewright.simulator.embedded_cluster import Operator
 
 IDENTITY: Final = "nodewright-operator-0"
@@ -109,6 +111,20 @@ def real_operator(namespace: str, watcher: PassWatcher, played: Played = _as_it_
         return await serve(chosen, outside, elector=None, handle_signals=False, exit_process=_never)
 
     return run
+
+
+class LiveOperator:
+    """The operator as it runs in a cluster, with its settings, log and hooks, for the playground."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        """Read the settings and set up the log. Raises ValueError for an invalid setting."""
+        self._settings = Settings.from_environment(environment)
+        self.namespace = self._settings.namespace
+        logs.configure(level=self._settings.log_level, format=self._settings.log_format)
+
+    async def run(self, config: ClientConfig, watcher: PassWatcher, played: Played) -> int:
+        """Run until a signal or a fatal error, and return the exit code."""
+        return await operate(self._settings, config, lambda each: WatchedEngine(each, watcher=watcher, played=played))
 
 
 def _never(code: int) -> None:

@@ -23,7 +23,6 @@ from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.objects import Node
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
-from nodewright.model.snapshot import Snapshot
 from nodewright.simulator.durations import Durations
 from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import HealthRule
@@ -33,8 +32,9 @@ from nodewright.simulator.made_nodes import MadeNodes
 from nodewright.simulator.made_pods import MadePods
 from nodewright.simulator.outcome import CrOutcome, Ending, Outcome, budget_outcomes, cr_outcome
 from nodewright.simulator.schedule import schedule_of
-from nodewright.simulator.simulated_health import SimulatedHealth, health_notes, resource_notes, with_resources
-from nodewright.simulator.simulated_hosts import HostRule, SimulatedHosts
+from nodewright.simulator.simulated_health import health_notes, resource_notes, with_resources
+from nodewright.simulator.simulated_hosts import HostRule
+from nodewright.simulator.simulated_machines import FailRule, SimulatedMachines
 from nodewright.simulator.simulated_operator import real_operator
 from nodewright.simulator.simulated_warnings import AdmissionWarnings
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads
@@ -213,8 +213,9 @@ class _Simulation:
             ledger=TimelineLedger(self._timeline, lambda span: listener.ended(self._now(), span)),
             all_namespaces=bool(request.pods.pods),
         )
-        self._health = SimulatedHealth(self._cluster, self._nodewrights, request.health_rules)
-        self._hosts = SimulatedHosts(self._nodewrights, request.host_rules, self._now)
+        rules: list[FailRule] = [*request.health_rules, *request.host_rules]
+        self._machines = SimulatedMachines(self._cluster, self._nodewrights, rules, self._now)
+        self._hosts = self._machines.hosts
         self._admission = AdmissionWarnings()
 
     def _now(self) -> float:
@@ -244,7 +245,7 @@ class _Simulation:
             self._timeline.start(self._epoch)
             self._load_manifests()
             self._listener.began(self._timeline)
-            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._played))
+            operator = cluster.start_operator(real_operator(cluster.namespace, self._passed, self._machines.played))
             if workloads is not None:
                 cluster.run(workloads.run(), "workloads")
             if self._left:
@@ -312,16 +313,9 @@ class _Simulation:
 
     # --- what is seen ----------------------------------------------------------------------------------------------
 
-    def _played(self, snapshot: Snapshot) -> Snapshot:
-        """Add the simulated health. `--fail` rules follow the effective spec, which a rollback changes."""
-        if snapshot.cr.spec is not None:
-            self._nodewrights[snapshot.cr.name] = snapshot.cr.spec
-        return self._health.added_to(snapshot)
-
     def _passed(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
         timeline, listener, now = self._timeline, self._listener, self._now()
-        self._health.observe(cr, outcomes)
-        self._hosts.observe(cr, outcomes)
+        self._machines.observe(cr, outcomes)
         news: list[tuple[str, Saying]] = []  # reported after all are recorded, since listeners count nodes
         for node, outcome in outcomes.items():
             pick = outcome.plan.pick
@@ -494,5 +488,5 @@ class _Simulation:
             notes=self._request.notes,
             warnings=(*dict.fromkeys(self._admission.found), *self._hosts.warnings()),
             assumed=self._request.durations.described(each.stage for cr in crs for each in cr.stages),
-            unused_rules=(*(rule.text for rule in unused), *self._health.never_applied(), *self._hosts.never_applied()),
+            unused_rules=(*(rule.text for rule in unused), *self._machines.never_applied()),
         )

@@ -3,11 +3,10 @@
 import re
 from typing import Final
 
-from controller_runtime.testing.rules import parse_rule
+from controller_runtime.testing.rules import Rule
 from nodewright.api.keys import INSPECT_STAGE
 from nodewright.simulator.durations import PULL, STAGES
-from nodewright.simulator.health_rules import parse_health_rule
-from nodewright.simulator.simulated_hosts import parse_host_rule
+from nodewright.simulator.simulated_machines import parse_fail_rule
 
 _STAGES: Final = (*STAGES, PULL, INSPECT_STAGE)
 
@@ -17,7 +16,7 @@ def unused_rule_note(text: str) -> str:
 
     `text` must be a valid rule. If the rule names a stage that does not exist, the note lists the existing stages.
     """
-    stage = None if parse_health_rule(text) or parse_host_rule(text) else parse_rule(text).stage
+    stage = rule.stage if isinstance(rule := parse_fail_rule(text), Rule) else None
     if stage is None or _matches_a_stage(stage):
         return f"--fail {text} matched nothing; check the names in the rule"
     return f"--fail {text} matched nothing: there is no stage {stage!r}; the stages are {', '.join(_STAGES)}"

@@ -1,13 +1,9 @@
-"""The commands of the pages on rollouts and troubleshooting, and those of the tutorial, work as written."""
+"""The commands of the pages on rollouts and troubleshooting work as written."""
 
 import asyncio
 import re
 import shlex
-import subprocess
-import sys
-from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 import pytest
@@ -16,7 +12,7 @@ from controller_runtime.testing.control_plane import ControlPlaneError
 from tests.cluster.observer import NAMESPACE
 from tests.cluster.plugin import run_plugin
 from tests.cluster.scenario import Scenario, package, scenario
-from tests.unit.docs.pages import ROOT, blocks, commands, page, section
+from tests.unit.docs.pages import commands, page, section
 
 TEXT: Final = page("rollouts") + section(page("troubleshooting"), "The rollout does not continue")
 LINES: Final = tuple(dict.fromkeys(each for each in commands(TEXT) if each.startswith("kubectl ")))
@@ -94,45 +90,3 @@ async def test_the_command_that_runs_a_failed_stage_again_does(s: Scenario) -> N
     await run(s, line, node=node, job=job.name)
     await s.until_status("complete")
     assert NAMESPACE in line
-
-
-STEP: Final = re.compile(r"^```sh\n((?:(?!```).*\n)*)```\n(?:\n```text\n((?:(?!```).*\n)*)```)?", re.MULTILINE)
-"""A block of commands, and the output that is shown directly below it."""
-
-
-@pytest.fixture
-def playground(control_plane_programs: object) -> Iterator[str]:
-    """Start the playground with the tutorial's command; yield the lines that it prints for the second terminal."""
-    start = blocks(page("tutorial"), "sh")[1].replace(".venv/bin/", f"{shlex.quote(sys.executable)} -m ")
-    with subprocess.Popen(["bash", "-c", f"exec env {start}"], cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            printed = ""
-            while "Ctrl-C" not in printed:
-                line = process.stdout.readline()
-                assert line, printed
-                printed += line
-            yield "".join(re.findall(r"^ +((?:export|alias) .*\n)", printed, re.MULTILINE))
-        finally:
-            process.terminate()
-
-
-def test_the_tutorial_works_as_written(playground: str, tmp_path: Path) -> None:
-    """SAF-1, CLI-19a: each block succeeds and prints what the page shows, apart from spacing. `…` is any text."""
-    steps = STEP.findall(page("tutorial"))[2:]  # after the installation and the playground
-    assert len(steps) >= 10
-    for script, shown in steps:
-        whole = f"set -e\nshopt -s expand_aliases\n{playground}{script}"
-        done = subprocess.run(
-            ["bash", "-c", whole],
-            cwd=tmp_path,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
-        print(f"$ {script}{done.stdout}")
-        assert done.returncode == 0
-        printed = " ".join(done.stdout.split())
-        parts = [" ".join(part.split()) for part in re.split("[…\n]", shown)]
-        assert [part for part in parts if part not in printed] == []
-    assert (tmp_path / "kernel.html").exists()

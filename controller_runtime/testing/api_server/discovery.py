@@ -55,6 +55,8 @@ def answer(registry: Registry, request: ApiRequest) -> ApiResponse | None:
             found = _resources(registry, "", version)
         case ["apis", group, version] if registry.has_group_version(group, version):
             found = _resources(registry, group, version)
+        case ["openapi", "v2"] if request.method == "GET" and "protobuf" in request.accept:
+            return ApiResponse(200, openapi.VERSION_TWO_PROTOBUF, content_type=openapi.PROTOBUF_MEDIA_TYPE)
         case ["openapi", "v2"]:
             found = openapi.version_two()
         case ["openapi", "v3", *rest]:

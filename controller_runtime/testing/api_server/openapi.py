@@ -8,6 +8,9 @@ from __future__ import annotations
 from controller_runtime.testing.api_server.registry import Registry, ResourceType
 from controller_runtime.testing.api_server.values import Object
 
+PROTOBUF_MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
+VERSION_TWO_PROTOBUF = b"\x0a\x032.0"
+"""The empty OpenAPI v2 document as `kubectl` asks for it, to validate a `List`: field 1, `swagger`, is "2.0"."""
 _PARAMETERS = ("dryRun", "fieldManager", "fieldValidation", "force")
 _OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _CONVENTIONS = "https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md"

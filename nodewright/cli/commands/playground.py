@@ -14,7 +14,7 @@ def playground(
         typer.Option(
             "--fail",
             "--rule",
-            help="Inject a failure, such as node=node-0001,stage=apply:fail=1. Repeatable.",
+            help="Inject a failure as in simulate, such as stage=apply:fail=1 or node=node-0001:drift=60. Repeatable.",
             show_default=False,
             metavar="RULE",
         ),
@@ -26,14 +26,15 @@ def playground(
 
     Example: nodewright playground --nodes 3
     """
-    from controller_runtime.testing.rules import parse_rule
     from nodewright.simulator.playground import main
+    from nodewright.simulator.simulated_machines import parse_fail_rule
 
     try:
-        rules = [parse_rule(text) for text in fail or ()]
+        for text in fail or ():
+            parse_fail_rule(text)
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--fail") from None
-    raise typer.Exit(main(["--embedded", f"--nodes={nodes}", *(f"--rule={rule.text}" for rule in rules)]))
+    raise typer.Exit(main(["--embedded", f"--nodes={nodes}", *(f"--rule={text}" for text in fail or ())]))
 
 
 def register(app: typer.Typer) -> None:

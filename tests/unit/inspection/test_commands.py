@@ -42,11 +42,11 @@ def test_the_sample_has_the_rare_nodes():
     assert len(sample(dict.fromkeys(kinds, ("a", "b", "c")))) == 20
 
 
-def simulate(tmp_path, nodes, *rules, **fields):
+def simulate(tmp_path, nodes, *rules, options=(), **fields):
     document = manifest(os={"host": {"kernelArguments": ["iommu=pt"]}, **IF_NEEDED, **fields})
     document["spec"]["interruptionBudget"] = {"count": 10}
     (file := tmp_path / "a.yaml").write_text(json.dumps(document))
-    words = ["simulate", str(file), f"--nodes={nodes}", "-o", "json", *(f"--fail={each}" for each in rules)]
+    words = ["simulate", str(file), f"--nodes={nodes}", "-o", "json", *options, *(f"--fail={each}" for each in rules)]
     ran = CliRunner().invoke(application(with_operator=False), words, catch_exceptions=False)
     assert ran.exit_code == 0, ran.output
     return json.loads(ran.stdout)
@@ -72,6 +72,22 @@ def test_only_the_tenth_of_a_fleet_that_lacks_a_kernel_argument_is_drained_and_r
     """INS-7, INS-10"""
     simulate(tmp_path, nodes, "node=~.*[1-9]:already_right")
     assert disruptions() == (nodes // 10, nodes // 10)
+
+
+@pytest.mark.parametrize("version", ["1.0.0", "2.0.0"])
+@pytest.mark.parametrize(
+    ("host", "reboots"),
+    [
+        ({"kernelArguments": ["iommu=pt"], "sysctls": {"vm.swappiness": 1}}, 1),
+        ({"kernelArguments": ["iommu=off"]}, 2),
+        ({"sysctls": {"vm.swappiness": 1}}, 2),
+    ],
+)
+def test_a_simulated_host_remembers_each_item_through_an_edit(tmp_path, disruptions, version, host, reboots):
+    """INS-7, INS-10: an added sysctl needs no reboot; a changed or removed kernel argument does."""
+    (later := tmp_path / "b.yaml").write_text(json.dumps(manifest(os={"host": host, "version": version, **IF_NEEDED})))
+    simulate(tmp_path, 1, options=[f"--then={later}@1h"])
+    assert disruptions() == (1, reboots)
 
 
 @pytest.mark.parametrize(("mode", "repairs"), [(REPORT, 0), (REPAIR, 1)])

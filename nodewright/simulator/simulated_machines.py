@@ -1,0 +1,57 @@
+"""The simulated hosts and their health, with the `--fail` rules for both. `simulate` and the playground share them."""
+
+from collections.abc import Callable, Mapping, MutableMapping, Sequence
+
+from controller_runtime.testing.rules import Rule, parse_rule
+from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.model.outcome import NodeOutcome
+from nodewright.model.snapshot import Snapshot
+from nodewright.simulator.embedded_cluster import SimulatedCluster
+from nodewright.simulator.health_rules import HealthRule, parse_health_rule
+from nodewright.simulator.simulated_health import SimulatedHealth
+from nodewright.simulator.simulated_hosts import HostRule, SimulatedHosts, parse_host_rule
+
+FailRule = Rule | HealthRule | HostRule
+
+
+def parse_fail_rule(text: str) -> FailRule:
+    """Parse a `--fail` rule for containers, health checks or hosts. Raises ValueError for an invalid rule."""
+    return parse_health_rule(text) or parse_host_rule(text) or parse_rule(text)
+
+
+class SimulatedMachines:
+    """Follows the operator's reconciles, and keeps each NodeWright's effective spec in `specs`.
+
+    If `is_interactive`, a person applies the manifests at a time of their choice, and grants the approvals.
+    """
+
+    def __init__(
+        self,
+        cluster: SimulatedCluster,
+        specs: MutableMapping[str, NodeWrightSpec],
+        rules: Sequence[FailRule],
+        now: Callable[[], float],
+        *,
+        is_interactive: bool = False,
+    ) -> None:
+        self._specs = specs
+        of_health = [each for each in rules if isinstance(each, HealthRule)]
+        of_hosts = [each for each in rules if isinstance(each, HostRule)]
+        self.health = SimulatedHealth(cluster, specs, of_health, approves=not is_interactive)
+        self.hosts = SimulatedHosts(specs, of_hosts, now, defers_drift=is_interactive)
+
+    def played(self, snapshot: Snapshot) -> Snapshot:
+        """Add the simulated health. The rules follow the effective spec, which a rollback changes."""
+        if snapshot.cr.spec is not None:
+            self._specs[snapshot.cr.name] = snapshot.cr.spec
+        return self.health.added_to(snapshot)
+
+    def observe(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
+        """Take the node outcomes that a reconcile has changed."""
+        if cr in self._specs:
+            self.health.observe(cr, outcomes)
+            self.hosts.observe(cr, outcomes)
+
+    def never_applied(self) -> list[str]:
+        """Return the text of each rule for health checks or hosts that has matched nothing."""
+        return [*self.health.never_applied(), *self.hosts.never_applied()]

@@ -1,0 +1,44 @@
+"""The playground, used from a shell with the real kubectl."""
+
+import json
+import re
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from tests.cluster.playgrounds import playground
+from tests.unit.docs.pages import blocks, page
+from tests.unit.host.trees import manifest
+
+pytestmark = pytest.mark.usefixtures("control_plane_programs")  # for kubectl
+STEP: Final = re.compile(r"^```sh\n((?:(?!```).*\n)*)```\n(?:\n```text\n((?:(?!```).*\n)*)```)?", re.MULTILINE)
+"""A block of commands, and the output that is shown directly below it."""
+
+
+def test_the_tutorial_works_as_written(tmp_path: Path) -> None:
+    """SAF-1, CLI-19a: each block succeeds and prints what the page shows, apart from spacing. `…` is any text."""
+    steps = STEP.findall(page("tutorial"))[2:]  # after the installation and the playground
+    assert len(steps) >= 10
+    with playground(blocks(page("tutorial"), "sh")[1], tmp_path) as terminal:
+        for script, shown in steps:
+            printed = terminal(script)
+            parts = [" ".join(part.split()) for part in re.split("[…\n]", shown)]
+            assert [part for part in parts if part not in printed] == []
+    assert list(tmp_path.glob("*.html"))
+
+
+def test_the_hosts_take_the_rules_of_simulate_and_a_list_can_be_applied(tmp_path: Path) -> None:
+    """CLI-19a, INS-10, HLT-12"""
+    document = manifest(os={"host": {"sysctls": {"vm.swappiness": 1}}})
+    name, checks = document["metadata"]["name"], [{"name": "gpus", "allocatable": "nvidia.com/gpu"}]
+    document["spec"] |= {"health": {"checks": checks, "stableFor": "1s", "timeout": "4s"}}
+    (tmp_path / "list.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [document]}))
+    rules = "--fail node=node-0000:already_right --fail node=node-0001:lose_gpus=1"
+    with playground(f".venv/bin/nodewright playground --nodes 2 {rules}", tmp_path) as terminal:
+        preview = terminal("kubectl nodewright diff -f list.json --hosts")
+        assert "(node-0000): same" in preview
+        assert "(node-0001): differs sysctls[vm.swappiness]: the original -> 1" in preview
+        terminal(f"kubectl apply -f list.json\nkubectl wait nodewright/{name} --for=condition=Stalled --timeout=3m")
+        assert re.search(r"node-0001 erroring HealthCheckFailed .*\b7\b", terminal(f"nodewright explain {name}"))
+        assert "(node-0000, node-0001): same" in terminal("kubectl nodewright diff -f list.json --hosts")
