@@ -50,6 +50,8 @@ class Occurrence(msgspec.Struct, frozen=True, omit_defaults=True):
     message: str = ""
     user: str = ""
     key: str = ""
+    manager: str = ""
+    """The field manager that made the change, if its user is unknown."""
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
@@ -69,6 +71,10 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     truncated: bool = False
     completed: bool = False
     """It has been complete on the nodes in this turn, even if it ran nowhere."""
+    cause: str = ""
+    """The NodeWright's annotation `kubernetes.io/change-cause`, as of the last time that the revision was current."""
+    empty: dict[str, tuple[str, ...]] | None = None
+    """By package, the fields that are set and have only defaults. The digest omits them. None if unknown."""
 
 
 class _Data(msgspec.Struct, rename="camel"):
@@ -109,6 +115,10 @@ class Revision(msgspec.Struct, frozen=True, dict=True):
         """Decode its packages. Check `problem` first."""
         return self._data().packages or {}
 
+    def as_applied(self) -> Packages:
+        """Return its packages with the fields that have only defaults, such as `driftDetection: {}`."""
+        return with_empty(self.packages(), self.record.empty or {})
+
     def _data(self) -> _Data:
         try:
             return msgspec.json.decode(self.data, type=_Data)
@@ -119,6 +129,17 @@ class Revision(msgspec.Struct, frozen=True, dict=True):
 def packages_of(spec: NodeWrightSpec) -> Packages:
     """Return the packages without default values, so that a new default in the CRD does not look like an edit."""
     return {name: _plain(each.model_dump(by_alias=True, exclude_defaults=True)) for name, each in spec.packages.items()}
+
+
+def empty_fields(spec: NodeWrightSpec) -> dict[str, tuple[str, ...]]:
+    """Return the fields that `packages_of` leaves out although they turn something on."""
+    watched = ((name, each.drift_detection) for name, each in spec.packages.items() if each.drift_detection)
+    return {name: ("driftDetection",) for name, each in watched if not each.model_dump(exclude_defaults=True)}
+
+
+def with_empty(packages: Packages, empty: Mapping[str, Iterable[str]]) -> Packages:
+    """Add the fields of `empty_fields` to the packages."""
+    return {name: {**{key: {} for key in empty.get(name, ())}, **each} for name, each in packages.items()}
 
 
 def digest_of(value: object) -> str:

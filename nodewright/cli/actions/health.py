@@ -27,7 +27,7 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
     record, _ = await _record(session, name)
     if record is None or not record.approval:
         raise CommandFailed(f'NodeWright "{name}" is not waiting for approval; see: kubectl nodewright explain {name}')
-    what = f"batch {record.approval} of revision {record.revision}"
+    what = f"batch {record.approval} (fingerprint {record.revision})"
     values = {keys.APPROVED: record.request, keys.APPROVED_BY: (await author(session, record.request)).dump()}
     change = changes.of_annotations(cr, values, "approved", f"the rollout continues after {what}")
     code = await changes.carry_out(session, [change], question=f"Approve {what}?", yes=yes)

@@ -7,39 +7,70 @@ import msgspec
 
 from nodewright.cli.cluster.found import chosen, known
 from nodewright.cli.cluster.revisions import revisions_of
-from nodewright.cli.cluster.session import Session
+from nodewright.cli.cluster.session import FIELD_MANAGER, Session
+from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Column, Printer, Table
+from nodewright.cli.preview.field_changes import package_changes
 from nodewright.model.node_history import NodeChange, changes_of
 from nodewright.model.objects import Node
-from nodewright.model.revisions import Outcome, Packages, Revision, owned_by
+from nodewright.model.revisions import Action, Occurrence, Outcome, Packages, Revision, owned_by
 from nodewright.words import shortened
 from nodewright.workloads.revisions import packages_digest
 
-_REVISIONS: Final = tuple(map(Column, ("REVISION", "STARTED", "ENDED", "OUTCOME", "GOOD", "MANAGER", "CHANGES")))
+_REVISIONS: Final = (
+    *map(Column, ("REVISION", "STARTED", "ENDED", "OUTCOME", "GOOD")),
+    Column("MANAGER", wide=True),
+    *map(Column, ("CHANGE-CAUSE", "CHANGES")),
+)
+_MANAGERS: Final = (
+    FIELD_MANAGER,
+    "kubectl",
+    "kubectl-annotate",
+    "kubectl-client-side-apply",
+    "kubectl-edit",
+    "kubectl-patch",
+)
 _EVENTS: Final = tuple(map(Column, ("TIME", "REVISION", "EVENT", "USER", "DETAILS")))
 _CHANGES: Final = tuple(
     map(Column, ("NODE", "REVISION", "STARTED", "CORDONED", "REBOOTED", "BACK", "OUTCOME", "FAILURES"))
 )
 
 
-async def show(session: Session, name: str, node: str | None) -> int:
-    """Print the history."""
+async def show(session: Session, name: str, node: str | None, revision: int | None = None) -> int:
+    """Print the history, or the packages of one revision."""
     cr = known(await session.nodewright(name))
     revisions = owned_by(cr.object.metadata, await revisions_of(session, cr.object.metadata))
-    if node is None:
+    if revision is not None:
+        _show_packages(session.printer, name, revisions, revision)
+    elif node is None:
         _show_revisions(session.printer, name, revisions, packages_digest(cr.spec))
     else:
         _show_nodes(session.printer, name, revisions, chosen(await session.nodes(), [node]))
     return 0
 
 
+def _show_packages(printer: Printer, name: str, revisions: Sequence[Revision], number: int) -> None:
+    found = next((each for each in revisions if each.revision == number), None)
+    if found is None:
+        stored = ", ".join(map(str, sorted(each.revision for each in revisions))) or "none"
+        raise CommandFailed(f'NodeWright "{name}" has no stored revision {number}; it has {stored}')
+    if found.problem:
+        raise CommandFailed(f'revision {number} of NodeWright "{name}" {found.problem}; use your copy of its manifest')
+    if printer.flags.output is Output.NAME:
+        printer.line(f"controllerrevision.apps/{found.metadata.name}")
+    elif printer.flags.output is Output.JSON:
+        printer.document({"packages": found.as_applied()})
+    else:
+        printer.manifest({"packages": found.as_applied()})
+
+
 def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], current: str) -> None:
     # The predecessor of the first row is further down if it was applied again.
     earlier = (each for each in revisions if each.revision == revisions[0].revision - 1 and not each.problem)
-    table, before = Table(_REVISIONS), next((each.packages() for each in earlier), None)
+    table, before = Table(_REVISIONS), next((each.as_applied() for each in earlier), None)
     for each in revisions:
-        record, packages = each.record, None if each.problem else each.packages()
+        record, packages = each.record, None if each.problem else each.as_applied()
         changes = [] if packages is None else list(_differences(before, packages))
         item = {
             "revision": each.revision,
@@ -49,11 +80,12 @@ def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], 
             "outcome": record.outcome.value if record.turn else None,
             "good": record.good,
             "manager": record.manager or None,
+            "changeCause": record.cause or None,
             "packages": {key: package.get("version") for key, package in (packages or {}).items()},
             "changes": changes,
             "problem": each.problem or None,
         }
-        row = (each.revision, record.started, record.ended, item["outcome"], record.good, record.manager)
+        row = (each.revision, record.started, record.ended, item["outcome"], record.good, record.manager, record.cause)
         table.add((*row, "; ".join(changes)), item, f"controllerrevision.apps/{each.metadata.name}")
         before = packages
     events = _events(revisions)
@@ -72,9 +104,18 @@ def _events(revisions: Sequence[Revision]) -> Table:
     table = Table(_EVENTS)
     found = [(each.revision, event) for each in revisions for event in each.record.events]
     for number, event in sorted(found, key=lambda each: each[1].time):
-        row = (event.time, number, event.action, event.user, event.message)
-        table.add(row, dict(zip(("time", "revision", "event", "user", "message"), row, strict=True)), "")
+        user, manager = _user_and_manager(event)
+        row = (event.time, number, event.action, user, event.message)
+        item = dict(zip(("time", "revision", "event", "user", "message"), row, strict=True))
+        details = f"{event.message} (field manager {manager})" if manager else event.message
+        table.add((*row[:-1], details), item | {"manager": manager or None}, "")
     return table
+
+
+def _user_and_manager(event: Occurrence) -> tuple[str, str]:
+    """Earlier releases stored a field manager as the user. So does the plugin if it cannot ask who its user is."""
+    is_manager = event.action == Action.REAPPLIED or event.user in _MANAGERS
+    return ("", event.user or event.manager) if is_manager else (event.user, event.manager)
 
 
 def _gaps(revisions: Sequence[Revision], current: str) -> Iterator[str]:
@@ -88,26 +129,17 @@ def _gaps(revisions: Sequence[Revision], current: str) -> Iterator[str]:
 
 
 def _differences(before: Packages | None, after: Packages) -> Iterator[str]:
-    """Name what changed in each package. Only versions are quoted, since other values can be long or sensitive."""
+    """Say what changed in each package. As in `diff`, a long value is only said to have changed."""
+    changed = package_changes(before or {}, after)
     for name in sorted({*(before or ()), *after}):
         old, new = (before or {}).get(name), after.get(name)
         if new is None:
             yield f"{name} removed"
         elif old is None:
             yield f"{name} {new.get('version')}{'' if before is None else ' added'}"
-        elif old != new:
-            versions = f"{old.get('version')} → {new.get('version')}"
-            fields = [versions if path == "version" else path for path in _changed(old, new)]
-            yield f"{name} {shortened(sorted(fields), 5)}"
-
-
-def _changed(old: Any, new: Any) -> Iterator[str]:
-    for key in old.keys() | new.keys():
-        one, other = old.get(key, {}), new.get(key, {})
-        if isinstance(one, dict) and isinstance(other, dict):
-            yield from (f"{key}.{path}" for path in _changed(one, other))
-        elif one != other:
-            yield key
+        elif fields := changed.get(name):
+            texts = [f"{each.before} → {each.after}" if each.path == "version" else str(each) for each in fields]
+            yield f"{name} {shortened(texts, 5)}"
 
 
 def _show_nodes(printer: Printer, name: str, revisions: Sequence[Revision], nodes: Sequence[Node]) -> None:

@@ -1,6 +1,6 @@
 """`rollback NAME`: shows what a rollback would run, asks, and sets the annotation that starts it (RBK-3)."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 import msgspec
@@ -10,14 +10,14 @@ from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import Known, editable
 from nodewright.cli.cluster.revisions import author, revisions_of
 from nodewright.cli.cluster.session import Session
-from nodewright.cli.cluster.view import Sight, look
+from nodewright.cli.cluster.view import look
 from nodewright.cli.failure import CommandFailed
+from nodewright.cli.preview.field_changes import package_changes
+from nodewright.cli.preview.rollback_holds import what_holds
 from nodewright.cli.preview.rollback_steps import rollback_steps
-from nodewright.engine.constraints.windows import urgent_until
-from nodewright.engine.rollout.predecessors import is_held
 from nodewright.model.effective_spec import with_rollback
 from nodewright.model.objects import NodeWrightObject
-from nodewright.model.revisions import Revision, last_good, owned_by, packages_of
+from nodewright.model.revisions import Revision, empty_fields, last_good, owned_by, packages_of, with_empty
 from nodewright.model.rollback import Request, annotations_for, count_of, request_of
 from nodewright.model.snapshot import CR
 from nodewright.words import counted, shortened
@@ -81,7 +81,7 @@ def _target(cr: Known, revisions: list[Revision], to: int | None) -> Revision:
 async def _preview(session: Session, after: CR, target: Revision) -> dict[str, object]:
     """Print what will run, and return it for `-o json`."""
     assert after.rollback is not None
-    printer, request = session.printer, after.rollback.request
+    printer, request, written = session.printer, after.rollback.request, after.rollback.written
     sight = await look(session, after.name)
     steps = rollback_steps(sight, after)
     say = printer.prose if session.flags.output.is_for_people else printer.note
@@ -90,31 +90,24 @@ async def _preview(session: Session, after: CR, target: Revision) -> dict[str, o
         versions = " → ".join(dict.fromkeys(each or "none" for each in (step.before, step.after)))
         where = f"{counted(len(nodes), 'node')} ({shortened(nodes, changes.SHOWN)})"
         say(f"  {step.package} {versions} on {where}: {', '.join(step.stages)}")
+    changed = package_changes(with_empty(packages_of(written), empty_fields(written)), target.as_applied())
+    values = [each for fields in changed.values() for each in fields if each.path != "version"]
+    for each in values:
+        say(f"  {each.name} {each}")
     for limit in after.rollback.limits:
         say(f"  Not undone: {limit}")
     if not target.record.good:
         printer.note(f"Warning: revision {request.target} is not known to be good, and gets no soak or approval")
-    if is_held(after):
-        printer.note(f"Warning: {after.name} is paused or disabled; nothing runs until you resume or enable it")
-    for text in _closed(sight, after, {node for nodes in steps.values() for node in nodes}):
-        printer.note(f"Warning: {text}; to start now, set the annotation {keys.URGENT_UNTIL} to a future time")
+    held = list(what_holds(sight, after, {node for nodes in steps.values() for node in nodes}))
+    for text in held:
+        printer.note(f"Warning: {text}")
     listed = [
         {"package": step.package, "from": step.before, "to": step.after, "stages": list(step.stages), "nodes": nodes}
         for step, nodes in steps.items()
     ]
-    return {"from": request.source, "to": request.target, "steps": listed, "notUndone": list(after.rollback.limits)}
-
-
-def _closed(sight: Sight, cr: CR, names: set[str]) -> Iterator[str]:
-    """Yield the freezes and closed windows of these nodes (RBK-5)."""
-    labels = [node.metadata.labels for node in sight.stores.nodes.values() if node.name in names]
-    for policy in sight.catalog.maintenance() if urgent_until(cr, sight.now) is None else ():
-        if policy.calendar.admits(sight.now) or not any(map(policy.selects, labels)):
-            continue
-        if (freeze := policy.calendar.freeze_ahead(sight.now)) is not None:
-            yield f"the rollback waits for the end of the freeze {freeze.name} of MaintenancePolicy {policy.name}"
-        else:
-            yield f"nodes that are in service are drained only in a window of MaintenancePolicy {policy.name}"
+    fields = [{"package": each.name, "field": each.path, "from": each.before, "to": each.after} for each in values]
+    found = {"steps": listed, "notUndone": list(after.rollback.limits), "changes": fields, "held": held}
+    return {"from": request.source, "to": request.target, **found}
 
 
 def _change(cr: NodeWrightObject, values: Mapping[str, str | None], done: str, effect: str) -> changes.Change:

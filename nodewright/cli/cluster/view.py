@@ -23,6 +23,7 @@ from nodewright.cli.cluster.hook_replies import PublishedReplies
 from nodewright.cli.cluster.session import Session
 from nodewright.engine.disruption.protection import defers
 from nodewright.engine.disruption.reboot_budgets import staying_pods
+from nodewright.engine.node.never_served import may_be_new
 from nodewright.engine.plan import Engine
 from nodewright.migration.hold import ADOPTION
 from nodewright.migration.legacy import is_adopted, is_mirror
@@ -75,6 +76,8 @@ class Sight:
     """Whether to assume that every hook allows the rollout, whatever the NodeWright's status reports (HOK-8)."""
     taint_key: str = keys.GROUP
     """The key of `RUNTIME_REQUIRED_TAINT`."""
+    turns: dict[tuple[str, bool], float | None] = field(default_factory=dict)
+    """Kept by `explain`, which would otherwise read the history of all nodes once for each node."""
 
     def cr(self, name: str) -> CR | None:
         """Return the named NodeWright, parsed as the operator parses it."""
@@ -180,7 +183,7 @@ async def look(session: Session, name: str, proposed: NodeWrightSpec | None = No
         fill(stores.metadata, resources.CONFIG_MAP, label=keys.NODE_META_LABEL),
     )
     catalog = Catalog(stores)
-    pods = await _workload(session, catalog.cr(name), stores, proposed)
+    pods = await _workload(session, catalog.cr(name), stores, proposed, settings)
     snapshots = Snapshots(stores, catalog, pods, await _reboots(session, catalog.cr(name), stores, pods))
     engine = Engine(settings, at_leisure=True)
     is_bounded = settings.stage_timeout is not None
@@ -211,8 +214,10 @@ async def listed(
         return []
 
 
-async def _workload(session: Session, cr: CR | None, stores: Stores, proposed: NodeWrightSpec | None) -> Pods:
-    """List the pods that matter to the NodeWright's drains (INT-4, INT-5)."""
+async def _workload(
+    session: Session, cr: CR | None, stores: Stores, proposed: NodeWrightSpec | None, settings: PlanSettings
+) -> Pods:
+    """List the pods that matter to the NodeWright's drains (INT-4, INT-5), and that show whether a node is new."""
     pods = Pods()
     deferring = [spec for spec in (cr and cr.spec, proposed) if spec and defers(spec)]
     queries = {protected_selector(cr) if cr else "", *(spec.pod_non_interrupt_labels.query() for spec in deferring)}
@@ -220,7 +225,11 @@ async def _workload(session: Session, cr: CR | None, stores: Stores, proposed: N
         pods.by_query[query] = _by_node(await listed(session, resources.POD, label=query), running=True)
     # Any node may be next, and only its pods show whether an annotation defers it (WRK-7).
     needs_all = any(spec.workloads.honor_pod_annotation for spec in deferring)
-    draining = [node.name for node in stores.nodes.values() if needs_all or (cr and _is_drained_by(cr.name, node))]
+    draining = [
+        node.name
+        for node in stores.nodes.values()
+        if needs_all or (cr and _is_drained_by(cr.name, node)) or may_be_new(node, settings)
+    ]
     if needs_all or len(draining) > MOST_DRAINING:
         found = _by_node(await listed(session, resources.POD))
         pods.by_node = {name: found.get(name, ()) for name in draining}

@@ -11,15 +11,20 @@ def history(
     context: typer.Context,
     name: NodeWrightName,
     node: Annotated[str | None, typer.Option("--node", metavar="NODE", help="Show this node's last changes.")] = None,
+    revision: Annotated[
+        int | None, typer.Option("--revision", metavar="N", min=1, help="Print the packages of this revision.")
+    ] = None,
 ) -> None:
     """List the revisions of a NodeWright, with their halts, approvals, accepts and rollbacks.
 
-    Example: kubectl nodewright history gpu-driver --node gpu-07
+    Example: kubectl nodewright history gpu-driver --revision 1
     """
     from nodewright.cli.actions.history import show
     from nodewright.cli.cluster.session import run
 
-    run(flags_of(context), lambda session: show(session, name, node))
+    if revision is not None and node is not None:
+        raise typer.BadParameter("cannot be used with --node", param_hint="--revision")
+    run(flags_of(context), lambda session: show(session, name, node, revision))
 
 
 def rollback(

@@ -8,7 +8,7 @@ from typing import Final
 
 from nodewright.api import keys
 from nodewright.model import node_state
-from nodewright.model.node_state import Malformed, State
+from nodewright.model.node_state import Entry, Malformed, State
 from nodewright.model.objects import Node
 from nodewright.model.plan import Plan
 from nodewright.model.reason import Code
@@ -66,5 +66,12 @@ def _installed(cr: CR, node: Node) -> str:
     state = node_state.parse(node.metadata.annotations.get(keys.node_state_key(cr.name)))
     if isinstance(state, Malformed) or cr.spec is None:
         return ""
-    entries = (each for each in state.values() if each.name in cr.spec.packages and each.state is State.COMPLETE)
-    return ", ".join(sorted(f"{each.name} {each.version}" for each in entries))
+    entries = (each for each in state.values() if each.name in cr.spec.packages)
+    return ", ".join(sorted(filter(None, map(_had, entries))))
+
+
+def _had(entry: Entry) -> str:
+    """Name what the host has of a package. A changed configuration resets the entry before it reaches the host."""
+    if entry.config_keys and (entry.before_config is not None or entry.state is State.COMPLETE):
+        return f"{entry.name} {entry.version} with the earlier configuration"
+    return f"{entry.name} {entry.version}" if entry.state is State.COMPLETE else ""

@@ -121,6 +121,12 @@ class Printer:
             dumped = json.dumps(value, indent=2, ensure_ascii=False)
             self.line(UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", dumped))
 
+    def manifest(self, value: object) -> None:
+        """Print a part of a manifest as YAML that kubectl reads back unchanged."""
+        from nodewright.cli.output.manifest_yaml import dump
+
+        sys.stdout.write(dump(value))
+
     def line(self, words: str) -> None:
         """Print a line on standard output. Control characters are escaped, except the color codes from `painted`."""
         parts = (part if part in self._painted else printable(part) for part in _PAINTED.split(words))

@@ -15,6 +15,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Model, child, entry, parse_leniently
 from nodewright.cli.cluster.session import TIMEOUT, Session
 from nodewright.manifests.reader import Document
+from nodewright.model.revisions import Packages
 from nodewright.operator.caches import api_resources as resources
 
 _KINDS: Final[Mapping[str, tuple[Resource, type[Model]]]] = {
@@ -83,6 +84,15 @@ def spec_changes(document: Document, fields: Mapping[str, Any]) -> list[FieldCha
     return [FieldChange(document.kind, document.name, *change) for change in found]
 
 
+def package_changes(before: Packages, after: Packages) -> dict[str, list[FieldChange]]:
+    """Compare the packages that both revisions have, defaults included. The paths start below the package."""
+    old, new = (_spec(NodeWrightSpec, {"spec": {"packages": each}})["packages"] for each in (before, after))
+    return {
+        name: [FieldChange("package", name, *change) for change in _compare(old[name], new[name], "", maps=())]
+        for name in sorted(old.keys() & new.keys())
+    }
+
+
 async def live_object(session: Session, document: Document) -> dict[str, Any] | None:
     """Read the document's object from the cluster.
 
@@ -101,14 +111,14 @@ def _spec(model: type[Model], fields: Mapping[str, Any]) -> dict[str, Any]:
     return parse_leniently(model, fields.get("spec") or {}, path="spec")[0].model_dump(mode="json", by_alias=True)
 
 
-def _compare(before: Any, after: Any, path: str) -> Iterator[tuple[str, Any, Any]]:
+def _compare(before: Any, after: Any, path: str, maps: tuple[str, ...] = _MAPS) -> Iterator[tuple[str, Any, Any]]:
     if isinstance(before, dict) and isinstance(after, dict):
-        step = entry if path.endswith(_MAPS) else child
+        step = entry if path.endswith(maps) else child
         for key in before | after:
-            yield from _compare(before.get(key), after.get(key), step(path, key))
+            yield from _compare(before.get(key), after.get(key), step(path, key), maps)
     elif isinstance(before, list) and isinstance(after, list):
         for index in range(max(len(before), len(after))):
             old, new = (items[index] if index < len(items) else None for items in (before, after))
-            yield from _compare(old, new, child(path, index))
+            yield from _compare(old, new, child(path, index), maps)
     elif before != after:
         yield path, before, after

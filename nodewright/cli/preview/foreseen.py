@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nodewright.api.hooks import Hook
-from nodewright.api.nodewright import NodeWrightSpec, Package
+from nodewright.api.nodewright import Interrupt, NodeWrightSpec, Package
 from nodewright.api.workloads import Pacing
 from nodewright.cli.preview.package_steps import Step
 from nodewright.engine.node.owed import merged
@@ -53,6 +53,10 @@ class Foreseen:
     """The packages whose interrupt depends on an inspection. The plan assumes that every node needs it."""
     inspections_per_day: int = 0
     rollback: str = ""
+    reasons: dict[str, Reason] = field(default_factory=dict)
+    """The reasons of the nodes in `held`."""
+    is_cut_short: bool = False
+    """Nodes were still starting when planning reached its limit."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -102,7 +106,11 @@ def planned_packages(spec: NodeWrightSpec, steps: Mapping[Step, Sequence[str]]) 
 
 def planned_interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict[str, Any]]:
     """Return the interrupts that each node would run. Packages that can run together share one (INT-10)."""
-    interrupted = {step.package for step in steps if {"interrupt", "uninstall-interrupt"} & set(step.stages)}
+    interrupted: dict[str, list[Interrupt]] = {}
+    for step in steps:
+        owed = step.interrupts or tuple(filter(None, [spec.packages[step.package].interrupt]))
+        if owed and {"interrupt", "uninstall-interrupt"} & set(step.stages):
+            interrupted.setdefault(step.package, []).extend(owed)
     levels: dict[str, int] = {}
     groups: dict[int, list[str]] = {}
     for name in package_order(spec.packages):
@@ -117,7 +125,7 @@ def planned_interrupts(spec: NodeWrightSpec, steps: Iterable[Step]) -> list[dict
             groups.setdefault(levels[name], []).append(name)
     found = []
     for _, names in sorted(groups.items()):
-        _, interrupt = merged((name, own) for name in names if (own := spec.packages[name].interrupt) is not None)
+        _, interrupt = merged((name, own) for name in names for own in interrupted[name])
         found.append({"type": interrupt.type.value, "services": list(interrupt.services), "packages": sorted(names)})
     return found
 

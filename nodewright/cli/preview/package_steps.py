@@ -1,10 +1,10 @@
 """Computes how each package's version would change on each node, and which stages would run, for `plan` and `diff`."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from nodewright.api import keys
-from nodewright.api.nodewright import NodeWrightSpec, Package
+from nodewright.api.nodewright import Interrupt, NodeWrightSpec, Package
 from nodewright.engine.node.owed import next_stage, owed_interrupts
 from nodewright.engine.node.package_order import package_order
 from nodewright.model import node_state
@@ -23,6 +23,8 @@ class Step:
     before: str | None
     after: str | None
     stages: tuple[str, ...]
+    interrupts: tuple[Interrupt, ...] = field(default=(), compare=False)
+    """The pending interrupts, which need not be the package's `interrupt`."""
 
 
 def steps_of(cr: str, spec: NodeWrightSpec, outcomes: Mapping[str, NodeOutcome]) -> dict[Step, list[str]]:
@@ -48,7 +50,8 @@ def _step(cr: str, spec: NodeWrightSpec, name: str, outcome: NodeOutcome) -> Ste
         return None  # the package is not installed and must not be
     entry = next((entry for entry in own if entry.version == package.version), None)
     stages = _from_apply(package) if entry is None else _from(entry, package)
-    return Step(name, before, package.version, stages) if stages else None
+    owed = () if entry is None else owed_interrupts(entry, package)
+    return Step(name, before, package.version, stages, owed) if stages else None
 
 
 def _from_apply(package: Package) -> tuple[str, ...]:

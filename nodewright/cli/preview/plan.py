@@ -51,7 +51,7 @@ async def foresee_all(session: Session, documents: Sequence[Document]) -> list[F
     return None if met is None else [foresee(sight, document) for document, sight in met]
 
 
-def foresee(sight: Sight, document: Document) -> Foreseen:
+def foresee(sight: Sight, document: Document, passes: int = MOST_PASSES) -> Foreseen:
     """Plan the whole rollout of the document's NodeWright. This modifies the stores in `sight`."""
     before = sight.cr(document.name)
     sight.hooks_allow = True
@@ -78,13 +78,15 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
     found.if_needed = [name for name, package in cr.spec.packages.items() if package.interrupts_if_needed]
     selected = sum(cr.spec.node_selector_matcher(node.metadata.labels) for node in sight.stores.nodes.values())
     found.inspections_per_day = jobs_per_day(cr.spec, selected)
+    spec = cr.spec
     if found.pre_pulls or found.if_needed or any(each.drift_detection for each in cr.spec.packages.values()):
-        imagine(sight, _only_stages(document))
+        spec = _only_stages(cr.spec)
     outcomes: Mapping[str, NodeOutcome] = {}
     unplanned: tuple[Code, ...] = ()
-    for number in range(min(MOST_PASSES, MOST_LOOKS // max(1, len(sight.stores.nodes.values())) + 2)):
+    for number in range(min(passes, MOST_LOOKS // max(1, len(sight.stores.nodes.values())) + 2)):
         cr = sight.cr(document.name)
         assert cr is not None
+        cr = replace(cr, spec=spec)
         plan = sight.plan(cr)
         outcomes = plan.outcomes
         status = plan.status.build() if plan.status is not None else {}
@@ -103,7 +105,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         if not (moves or apply_config(sight, cr, outcomes, found, number) or _reach_opening(sight, outcomes, found)):
             break
     else:
-        unplanned = _IN_TURN
+        unplanned, found.is_cut_short = _IN_TURN, True
     planned = {name for nodes in found.batches.values() for name in nodes}
     for name, outcome in sorted(outcomes.items()):
         if name in planned:
@@ -113,6 +115,7 @@ def foresee(sight: Sight, document: Document) -> Foreseen:
         elif (reason := outcome.reason) is not None and reason.code in unplanned:
             found.later += 1
         else:
+            found.reasons |= {} if reason is None else {name: reason}
             found.held[name] = f"{reason.code.value}: {reason.text}" if reason is not None else outcome.status.value
     return found
 
@@ -121,14 +124,11 @@ def _written(cr: CR) -> NodeWrightSpec | None:
     return cr.spec if cr.rollback is None else cr.rollback.written
 
 
-def _only_stages(document: Document) -> Document:
-    """Return the NodeWright as if every pull succeeded, every node needed its interrupt, and none drifted."""
-    spec = document.fields["spec"]
-    packages = {
-        name: {key: value for key, value in package.items() if key not in ("interruptPolicy", "driftDetection")}
-        for name, package in (spec.get("packages") or {}).items()
-    }
-    return replace(document, fields={**document.fields, "spec": {**spec, "prePullImages": False, "packages": packages}})
+def _only_stages(spec: NodeWrightSpec) -> NodeWrightSpec:
+    """Return the spec as if every pull succeeded, every node needed its interrupt, and none drifted."""
+    uninspected = {"interrupt_policy": None, "drift_detection": None}
+    packages = {name: package.model_copy(update=uninspected) for name, package in spec.packages.items()}
+    return spec.model_copy(update={"pre_pull_images": False, "packages": packages})
 
 
 def _is_complete(cr: str, outcome: NodeOutcome) -> bool:

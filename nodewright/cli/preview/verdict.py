@@ -28,12 +28,16 @@ async def is_admitted(session: Session, sight: Sight, document: Document) -> boo
     settings = WarningSettings(has_stage_timeout=sight.has_stage_timeout, taint_key=sight.taint_key)
     validator = NodeWrightValidator(cluster, settings=settings)
     held = sight.stores.nodewrights.get(document.name)
+    live = {} if held is None else held.metadata.annotations
+    metadata = document.fields["metadata"]
+    metadata = {**metadata, "annotations": {**live, **(metadata.get("annotations") or {})}}  # they hold a rollback
+    stored = {"name": document.name, "annotations": live}
     request = AdmissionRequest(
         uid="",
         operation=Operation.CREATE if held is None else Operation.UPDATE,
         name=document.name,
-        object=_as_sent(document.fields),
-        old_object=None if held is None else _as_sent({"spec": held.spec}),
+        object=_as_sent({**document.fields, "metadata": metadata}),
+        old_object=None if held is None else _as_sent({"metadata": stored, "spec": held.spec}),
     )
     answer = await validator.judge(request)
     for warning in answer.warnings:

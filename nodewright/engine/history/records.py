@@ -13,7 +13,16 @@ from nodewright.engine.writes.history_patch import failure_of
 from nodewright.model.authors import Author, field_manager, stated_author
 from nodewright.model.health_record import HealthRecord, number_for
 from nodewright.model.node_history import changes_of
-from nodewright.model.revisions import Action, Occurrence, Outcome, Record, Revision, last_good, packages_of
+from nodewright.model.revisions import (
+    Action,
+    Occurrence,
+    Outcome,
+    Record,
+    Revision,
+    empty_fields,
+    last_good,
+    packages_of,
+)
 from nodewright.model.rollback import OPERATOR, count_of
 from nodewright.model.texts import shorten
 from nodewright.model.times import rfc3339
@@ -29,6 +38,9 @@ def of_current(
     record, now = Record() if current is None else current.record, rfc3339(result.now)
     if not record.turn or current is not revisions[-1]:
         record = _applied(result, record, turn=revisions[-1].record.turn + 1 if revisions else 1)
+    cause = shorten(result.cr.meta.annotations.get(keys.CHANGE_CAUSE, ""), 512) or record.cause
+    empty = empty_fields(result.scope.written)
+    record = replace(record, cause=cause, empty=empty if empty or record.empty is not None else None)
     halt = halt_of(result, health)
     if halt and not record.halted:
         record = _with(record, Occurrence(now, Action.HALTED, halt, OPERATOR))
@@ -77,8 +89,9 @@ def has_run(result: PassResult, node: NodeFacts) -> bool:
 def _applied(result: PassResult, before: Record, *, turn: int) -> Record:
     now, manager = rfc3339(result.now), field_manager(result.cr.meta, "spec", "packages").user
     record = Record(turn, now, manager=manager, good=before.good, events=before.events, truncated=before.truncated)
+    record = replace(record, cause=before.cause, empty={})
     earlier = f"its previous rollout ran from {before.started} to {before.ended}: {before.outcome}"
-    return _with(record, Occurrence(now, Action.REAPPLIED, earlier, manager)) if before.turn else record
+    return _with(record, Occurrence(now, Action.REAPPLIED, earlier, manager=manager)) if before.turn else record
 
 
 def _with_outcome(result: PassResult, record: Record, revisions: Sequence[Revision]) -> Record:
@@ -125,8 +138,9 @@ def _approvals(result: PassResult, health: HealthRecord | None) -> Iterator[Occu
         return
     if batch := number_for(health.revision, value.partition(".")[0]):
         author = stated_author(meta, keys.APPROVED_BY, of=value)
-        author = author or field_manager(meta, "metadata", "annotations", keys.APPROVED)
-        yield Occurrence(author.time or rfc3339(result.now), Action.APPROVED, f"batch {batch}", author.user, value)
+        client = Author() if author else field_manager(meta, "metadata", "annotations", keys.APPROVED)
+        time, user = (author or client).time or rfc3339(result.now), author.user if author else ""
+        yield Occurrence(time, Action.APPROVED, f"batch {batch}", user, value, shorten(client.user, 256))
 
 
 def _accepts(result: PassResult, health: HealthRecord | None) -> Iterator[Occurrence]:

@@ -59,6 +59,12 @@ class Fleet(Guarded):
     def _set(self, annotations):
         self.order(**{key.removeprefix(keys.PREFIX): text for key, text in annotations.items()})
 
+    def give(self, annotations):
+        """Set annotations of the NodeWright by their full keys."""
+        cr = self.crs[CR_NAME]
+        meta = replace(cr.meta, annotations=cr.meta.annotations | annotations)
+        self.crs[CR_NAME] = dataclasses.replace(cr, meta=meta)
+
     def stored(self):
         return {each.revision: each for each in owned_by(self.crs[CR_NAME].meta, self.revisions.values())}
 
