@@ -28,6 +28,13 @@ class Presence(StrEnum):
     ABSENT = "Absent"
 
 
+class PackageManager(StrEnum):
+    """A package manager of hosts."""
+
+    APT = "Apt"
+    DNF = "Dnf"
+
+
 class ModuleState(StrEnum):
     """The state of a kernel module."""
 
@@ -49,6 +56,9 @@ class OsPackage(Model):
     name: str = Field(default="", description="Name of the package.", json_schema_extra=_REQUIRED)
     version: str | None = Field(default=None, description="Exact version. If unset, any installed version is kept.")
     state: Presence = Field(default=Presence.PRESENT, description="Whether the package is installed or removed.")
+    manager: PackageManager | None = Field(
+        default=None, description="If set, hosts with the other package manager skip the item."
+    )
 
 
 class KeyReference(Model):
@@ -187,7 +197,8 @@ class Host(Model):
         default_factory=dict, description="Kernel settings by key, such as vm.swappiness."
     )
     sysfs: dict[str, str | int] = Field(
-        default_factory=dict, description="Values by path below /sys. A path may contain * as a wildcard."
+        default_factory=dict,
+        description="Values by path below /sys. A path may contain *. With a leading -, a host may lack it.",
     )
     kernel_arguments: tuple[str, ...] = Field(
         default=(), description="Arguments to add to the kernel's command line, in order. Needs a reboot interrupt."

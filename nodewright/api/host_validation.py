@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from nodewright.agent.declared import files, ledger, sysctls, units
+from nodewright.agent.declared import files, ledger, sysctls, sysfs, units
 from nodewright.api.host import (
     MODE_PATTERN,
     ContentSource,
@@ -65,7 +65,7 @@ def host_faults(host: Host, path: str) -> Iterator[Fault]:
         host.kernel_modules, child(path, "kernelModules"), _module, same=lambda name: name.replace("-", "_")
     )
     yield from _map(host.sysctls, child(path, "sysctls"), _sysctl, sysctls.path_of)
-    yield from _map(host.sysfs, child(path, "sysfs"), _sysfs, files.normalized)
+    yield from _map(host.sysfs, child(path, "sysfs"), _sysfs, sysfs.path_of)
     for index, argument in enumerate(host.kernel_arguments):
         what = "one kernel argument without spaces, quotes or backslashes, such as iommu=pt"
         yield from _form(argument, child(path, "kernelArguments", index), rf"\w{_WORD}*", what)
@@ -187,11 +187,15 @@ def _module(module: KernelModule, path: str) -> Iterator[Fault]:
 
 
 def _sysctl(key: str, value: str, path: str) -> Iterator[Fault]:
+    if "*" in key:
+        advice = "list each key, such as those for all and default, or write the pattern to /etc/sysctl.d with files"
+        yield Fault(path, key, f"has a wildcard; {advice} and restart systemd-sysctl in the interrupt")
+        return
     yield from _form(key, path, r"(?=.{,200}$)\w+([./][-\w:@+]+)+", "a sysctl key, such as vm.swappiness")
 
 
 def _sysfs(key: str, value: str, path: str) -> Iterator[Fault]:
-    pattern = r"(?!.*(\*\*|\.\.))/sys(/[-\w.:,@+*]+)+"
+    pattern = r"(?!.*(\*\*|\.\.))-?/sys(/[-\w.:,@+*]+)+"
     yield from _form(key, path, pattern, "an absolute path below /sys without .. or **, such as /sys/block/*/ro")
     if not value.strip():
         yield Fault(path, None, "is required")

@@ -9,13 +9,15 @@ from nodewright.agent.declared.sysctls import path_of
 from nodewright.api.host import Host, Presence, UnitState
 from nodewright.api.shape import Fault, child, entry
 
+_OF_THE_KUBELET: Final = {
+    "vm/overcommit_memory": "1",
+    "vm/panic_on_oom": "0",
+    "kernel/panic": "10",
+    "kernel/panic_on_oops": "1",
+    "kernel/keys/root_maxkeys": "1000000",
+    "kernel/keys/root_maxbytes": "25000000",
+}
 _SET_BY: Final = {
-    "vm/overcommit_memory": "the kubelet",
-    "vm/panic_on_oom": "the kubelet",
-    "kernel/panic": "the kubelet",
-    "kernel/panic_on_oops": "the kubelet",
-    "kernel/keys/root_maxkeys": "the kubelet",
-    "kernel/keys/root_maxbytes": "the kubelet",
     "net/nf_conntrack_max": "kube-proxy",
     "net/netfilter/nf_conntrack_max": "kube-proxy",
     "net/netfilter/nf_conntrack_tcp_timeout_established": "kube-proxy",
@@ -25,14 +27,29 @@ _SET_BY: Final = {
 _READ_AT_START: Final = re.compile(
     r"/etc/(containerd|crio|docker)/(?!certs\.d/)|/etc/(default|sysconfig|kubernetes)/kubelet"
     r"|/var/lib/kubelet/(?!seccomp/)|/etc/systemd/system/"
+    r"|/etc/rancher/(k3s|rke2)/(config|registries)\.yaml|/var/lib/rancher/(k3s|rke2)/agent/etc/(?!containerd/certs\.d/)"
+    r"|/home/kubernetes/kubelet-config"
 )
+_NEVER_LIVE: Final = {
+    re.compile(r"/etc/default/grub($|\.d/)"): "has no effect until the boot entries are generated; use kernelArguments",
+    re.compile(r"/etc/sysctl\.(conf$|d/)"): "is read only at boot; use sysctls, which also sets the running kernel",
+    re.compile(r"/etc/modules(-load\.d/|$)"): "is read only at boot; use kernelModules, which also loads the module",
+}
+_RELOADS: Final = re.compile(r"update-grub|grub2?-mkconfig|sysctl|modprobe")
+_SELECTS_THE_SYSTEM: Final = ("root", "init", "rdinit")
 _ESSENTIAL: Final = ("kubelet.service", "containerd.service", "crio.service")
 _ESSENTIAL_PACKAGES: Final = ("kubelet", "containerd", "containerd.io", "cri-o", "runc")
 
 
 def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fault]:
     """Yield the warnings about a declaration."""
-    for key in host.sysctls:
+    yield from _argument_warnings(host, path)
+    yield from _inert_files(host, path, has_interrupt=has_interrupt)
+    yield from _line_endings(host, path)
+    for key, value in host.sysctls.items():
+        if (needed := _OF_THE_KUBELET.get(path_of(key))) and needed != str(value).strip():
+            message = f"is set to {needed} by the kubelet, which with protectKernelDefaults does not start otherwise"
+            yield Fault(entry(child(path, "sysctls"), key), None, f"{message}; write {needed}")
         if setter := _SET_BY.get(path_of(key)):
             message = f"is also set by {setter} when it starts, so another value does not last; remove it here"
             yield Fault(entry(child(path, "sysctls"), key), None, message)
@@ -58,3 +75,41 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
             yield Fault(
                 child(path, "files", index, "content"), None, "contains a private key; store it in a Secret instead"
             )
+
+
+def _argument_warnings(host: Host, path: str) -> Iterator[Fault]:
+    for index, argument in enumerate(host.kernel_arguments):
+        where, (name, equals, _) = child(path, "kernelArguments", index), argument.partition("=")
+        if equals and name in _SELECTS_THE_SYSTEM:
+            message = "decides what the host boots, and a wrong value leaves it unreachable; set revertAfter"
+            yield Fault(where, argument, f"{message}, and try one node first")
+        elif index and not equals and name[:1].isdigit() and "=" in host.kernel_arguments[index - 1]:
+            yield Fault(where, argument, "looks like the rest of an argument with a comma; quote the whole argument")
+
+
+def _inert_files(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fault]:
+    """Yield the files that nothing in the package puts into effect. No reboot reads those of GRUB."""
+    if any(_RELOADS.search(script.apply) for script in host.scripts):
+        return
+    is_grub_updated = bool(host.kernel_arguments)
+    for kind, paths in (("files", [f.path for f in host.files]), ("lines", [each.path for each in host.lines])):
+        for index, file in enumerate(map(normalized, paths)):
+            is_read = is_grub_updated if "grub" in file else has_interrupt or bool(host.sysctls and kind == "lines")
+            for pattern, message in () if is_read else _NEVER_LIVE.items():
+                if pattern.match(file):
+                    yield Fault(child(path, kind, index, "path"), paths[index], message)
+
+
+def _line_endings(host: Host, path: str) -> Iterator[Fault]:
+    for index, file in enumerate(host.files):
+        if _has_windows_shebang(file.content):
+            message = "has a #! line that ends in a carriage return, so it cannot run; use LF line endings"
+            yield Fault(child(path, "files", index, "content"), None, message)
+    for index, script in enumerate(host.scripts):
+        for name in (each for each in ("apply", "check", "undo") if _has_windows_shebang(getattr(script, each))):
+            message = "has a #! line that ends in a carriage return and cannot run as written; every CRLF becomes LF"
+            yield Fault(child(path, "scripts", index, name), None, f"{message}, also in data; use LF line endings")
+
+
+def _has_windows_shebang(text: str | None) -> bool:
+    return re.match(r"#![^\n]*\r\n", text or "") is not None

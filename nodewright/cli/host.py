@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 import typer
 
+from nodewright.agent.declared import restarts
 from nodewright.agent.declared.files import CONFIG_MAP, SECRET
 from nodewright.agent.declared.kinds import TYPES
 from nodewright.agent.declared.ledger import Ledger
@@ -36,6 +37,9 @@ def run(action: Action, files: Sequence[str], root: str, *, run_scripts: bool = 
     try:
         documents = [document for file in files_of(files) for document in documents_in(*read_text(file))]
         specs, sources, host = _specs(documents, files), dict(_sources(documents)), _root(root)
+        for document in (each for each in documents if each.name in specs):
+            for changed in document.changed_values():
+                output.warn(document.told(changed.fault.path, str(changed.fault)))
         secrets = [content.decode("utf-8", "replace") for name, content in sources.items() if name.startswith(SECRET)]
         with contextlib.nullcontext(Ledger(host, TYPES)) if action == "diff" else locked(host, output) as ledger:
             machine = Machine(host, ledger, output, host.is_this_one, os.environ, sources, secrets, run_scripts)
@@ -81,6 +85,8 @@ def _run_all(action: Action, machine: Machine, specs: Mapping[str, NodeWrightSpe
 def _run_one(action: Action, package: HostPackage, declared: Package) -> int:
     typer.echo(printable(f"{package.owner}:"))
     say = package.machine.output.say
+    if action != "undo" and declared.interrupt and not declared.uninstall.apply:
+        restarts.check(package, declared.interrupt.services)
     result = package.compare() if action == "diff" else package.apply()
     for difference in result.differences if action == "diff" else ():
         say(str(difference))

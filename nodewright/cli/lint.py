@@ -145,7 +145,10 @@ def _in_document(document: Document, seen: dict[tuple[str, str], str]) -> Iterat
     seen.setdefault(key, f"{document.source}:{document.line}")
     for fault in faults:
         yield _finding(document, "error", fault)
-    for warning in _warnings(document):
+    changed = document.changed_values() if document.kind == keys.NODEWRIGHT_KIND else []
+    pieces, rejected = {piece for each in changed for piece in each.pieces}, {fault.path for fault in faults}
+    warnings = [each.fault for each in changed if each.fault.path not in rejected]
+    for warning in [*warnings, *(each for each in _warnings(document) if each.path not in pieces)]:
         yield _finding(document, "warning", warning)
     if document.kind == keys.NODEWRIGHT_KIND:
         yield from _notes(document)

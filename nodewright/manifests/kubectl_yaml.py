@@ -287,6 +287,11 @@ def _readable(node: yaml.Node, text: str) -> str:
     return text
 
 
+def value_of(node: yaml.ScalarNode) -> Any:
+    """Return a scalar's JSON value. Raises yaml.YAMLError if it has none."""
+    return _value(node)
+
+
 def key_of(node: yaml.ScalarNode) -> str:
     """Convert a YAML mapping key to the string that kubectl would use as the JSON key.
 

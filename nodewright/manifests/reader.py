@@ -23,6 +23,7 @@ from nodewright.api.shape import NOT_SEMVER, Fault, needs_quotes, parse_lenientl
 from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.encoding import decode_text
 from nodewright.manifests import kubectl_yaml
+from nodewright.manifests.as_typed import Changed, changed_values, mode_advice
 from nodewright.manifests.invisible import describe_yaml_error, invisible_hint
 from nodewright.manifests.limits import LARGEST_EXPORT, LARGEST_MANIFEST, MOST_NODEWRIGHTS, TooLargeError, read_at_most
 from nodewright.manifests.objects import fill_empty_metadata
@@ -86,6 +87,10 @@ class Document:
         """Format a message about a field as one line, with the file, line and object."""
         where = f"{self.source}:{self.line_of(path)}"
         return printable(f"{where}: {self.kind or 'object'} {self.name or '(no name)'}: {message}", one_line=True)
+
+    def changed_values(self) -> list[Changed]:
+        """Return the values of host packages that YAML does not read as they were typed."""
+        return changed_values(self._node)
 
     def written_at(self, path: str) -> str | None:
         """Return a scalar field as it is written in the file, such as `1.10` for the value 1.1."""
@@ -275,7 +280,11 @@ def _take(found: Manifests, document: Document) -> list[str]:
 def faults_of(document: Document) -> list[Fault] | None:
     """Return the errors that admission or `kubectl apply` would report, or None for an unrelated kind."""
     faults = _faults_of(document)
-    return None if faults is None else [_as_written(document, fault) for fault in faults]
+    if not faults:
+        return faults
+    split = {piece: each.fault for each in document.changed_values() for piece in each.pieces}
+    found = [split.get(fault.path) or _as_written(document, fault) for fault in faults]
+    return [fault for index, fault in enumerate(found) if not index or fault is not found[index - 1]]
 
 
 def _as_written(document: Document, fault: Fault) -> Fault:
@@ -283,6 +292,8 @@ def _as_written(document: Document, fault: Fault) -> Fault:
     written = document.written_at(fault.path)
     if written is not None and fault.message == NOT_SEMVER:
         return Fault(fault.path, None, f"{written} {NOT_SEMVER}")
+    if fault.path.endswith("].mode") and isinstance(fault.value, int) and (advice := mode_advice(written or "")):
+        return Fault(fault.path, None, f"{written} {advice}")
     if written is not None and fault.message.startswith(needs_quotes(fault.value, "").removesuffix('""')):
         return Fault(fault.path, None, f"{written} {needs_quotes(fault.value, written)}")
     return Fault(fault.path, fault.value, fault.message + invisible_hint(fault.path, fault.value))

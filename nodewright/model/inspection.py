@@ -52,6 +52,8 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     changes: tuple[Change, ...] = ()
     more: Number = 0
     message: str = ""
+    warnings: tuple[str, ...] = ()
+    """Why items may have no effect (CFG-4)."""
 
 
 class Finding(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):

@@ -11,7 +11,7 @@ from nodewright.agent.declared.item import Item, digest
 from nodewright.agent.declared.kinds import conflicts, sources_of
 from nodewright.api.host import DECLARATION_FILE, Host
 from nodewright.api.host_conflicts import valid_items
-from nodewright.api.nodewright import Package
+from nodewright.api.nodewright import InterruptType, Package
 from nodewright.api.shape import parse
 from nodewright.model.node_state import Entry, Stage
 from nodewright.model.objects import Node
@@ -68,6 +68,7 @@ def assignment(
         secret_variables=[each["name"] for each in package.env if "secretKeyRef" in each.get("valueFrom", {})],
         undrained=entry.skips_interrupt,
         repair_except=list(entry.repair_except or ()) if entry.is_repair else None,
+        services=_needed_services(cr, package, entry),
     )
     return {"name": contract.VARIABLE, "value": json.dumps(asdict(value), sort_keys=True)}
 
@@ -83,6 +84,23 @@ def agreement(ours: Host, theirs: Host) -> str:
     """Return the digest of their declaration if one host can have both, or "" (HST-6)."""
     their_digest, their_items = _facts(theirs)
     return "" if any(conflicts(_facts(ours)[1], their_items)) else their_digest
+
+
+def _needed_services(cr: CR, package: Package, entry: Entry) -> list[str]:
+    """Return the services of the pending interrupt, or none if another package may yet install them (CFG-4)."""
+    is_pending = entry.stage is Stage.CONFIG and (entry.interrupt_pending or entry.config_keys)
+    if not is_pending or cr.spec is None or package.interrupt is None or package.uninstall.apply:
+        return []
+    for name, other in cr.spec.packages.items():
+        is_ordered = name == entry.name or name in package.depends_on or entry.name in other.depends_on
+        if not is_ordered and (other.host is None or _may_install_units(other.host)):
+            return []
+    return [] if package.interrupt.type is InterruptType.REBOOT else list(package.interrupt.services)
+
+
+def _may_install_units(host: Host) -> bool:
+    files = any("/systemd/" in each.path for each in host.files)
+    return bool(host.os_packages or host.scripts) or files or any(each.content for each in host.units)
 
 
 def _peers(host: Host, node: Node, crs: Iterable[CR]) -> dict[str, str]:

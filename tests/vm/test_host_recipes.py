@@ -10,7 +10,7 @@ INSTALLER = (
 )
 EFFECTS = {
     "sysctls": ("sysctl -n fs.inotify.max_user_instances net.core.somaxconn", "8192 8192"),
-    "huge-pages": ("sysctl -n vm.nr_hugepages; grep -o iommu=pt /proc/cmdline", "128 iommu=pt"),
+    "huge-pages": ("sysctl -n vm.nr_hugepages; grep -o passthrough=1 /proc/cmdline", "128 passthrough=1"),
     "block-module": ("modprobe tipc || echo blocked", "blocked"),
     "containerd-limits": ("systemctl show -P LimitMEMLOCK containerd", "infinity"),
     "registry-mirror": ("grep -c mirror.example.com /etc/containerd/certs.d/registry.example.com/hosts.toml", "1"),

@@ -1,4 +1,4 @@
-# Trusts a CA on Debian or Ubuntu. Drains each node and restarts containerd. First create the Secret:
+# Trusts a CA. Drains each node and restarts containerd. First create the Secret:
 #   kubectl -n nodewright create secret generic company-ca --from-file=ca.crt
 # After replacing the certificate, raise the version.
 apiVersion: nodewright.nvidia.com/v1alpha1
@@ -25,10 +25,23 @@ spec:
         scripts:
           - name: trust-company-ca
             check: |
-              openssl verify -no-CApath -no-CAstore -partial_chain -CAfile /etc/ssl/certs/ca-certificates.crt \
+              bundle=/etc/ssl/certs/ca-certificates.crt
+              if command -v update-ca-trust >/dev/null; then bundle=/etc/pki/tls/certs/ca-bundle.crt; fi
+              openssl verify -no-CApath -no-CAstore -partial_chain -CAfile $bundle \
                 /usr/local/share/ca-certificates/company-ca.crt || exit 1
-            apply: update-ca-certificates
+            apply: |
+              if command -v update-ca-trust >/dev/null; then
+                cp /usr/local/share/ca-certificates/company-ca.crt /etc/pki/ca-trust/source/anchors/
+                update-ca-trust
+              else
+                update-ca-certificates
+              fi
             # Scripts are undone before files are restored.
             undo: |
-              rm -f /usr/local/share/ca-certificates/company-ca.crt /etc/ssl/certs/company-ca.pem
-              update-ca-certificates
+              if command -v update-ca-trust >/dev/null; then
+                rm -f /etc/pki/ca-trust/source/anchors/company-ca.crt
+                update-ca-trust
+              else
+                rm -f /usr/local/share/ca-certificates/company-ca.crt /etc/ssl/certs/company-ca.pem
+                update-ca-certificates
+              fi

@@ -1,4 +1,6 @@
-# Sets the limits that new containers inherit. Drains each node and restarts containerd.
+# Lets new containers lock memory, as RDMA needs. Drains each node and restarts containerd.
+# RKE2 and k3s have no containerd.service, so this fails there before any write; name their unit instead.
+# Containers do not inherit a limit that containerd's base runtime spec sets, such as LimitNOFILE on EKS.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:
@@ -18,8 +20,7 @@ spec:
         units:
           - name: containerd.service
             dropins:
-              - name: 90-limits.conf
+              - name: zz-limits.conf
                 content: |
                   [Service]
                   LimitMEMLOCK=infinity
-                  LimitNOFILE=1048576

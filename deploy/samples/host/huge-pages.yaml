@@ -1,4 +1,5 @@
-# Reserves 256 MiB of huge pages and turns on the IOMMU in pass-through mode. Drains and reboots each node.
+# Reserves 256 MiB of huge pages and turns on the IOMMU in pass-through mode, on x86 and arm64.
+# Drains and reboots each node.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:
@@ -15,6 +16,10 @@ spec:
       uninstall: {enabled: true}
       interrupt: {type: reboot}
       host:
-        kernelArguments: [intel_iommu=on, iommu=pt, hugepagesz=2M, hugepages=128]
+        kernelArguments:
+          - intel_iommu=on
+          - iommu.passthrough=1
+          - hugepagesz=2M
+          - hugepages=128
         sysfs:
           /sys/kernel/mm/transparent_hugepage/enabled: madvise

@@ -1,4 +1,4 @@
-# Prepares nodes for iSCSI volumes. With dnf, the package is iscsi-initiator-utils.
+# Prepares nodes for iSCSI volumes.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:
@@ -15,7 +15,8 @@ spec:
       uninstall: {enabled: true}
       host:
         osPackages:
-          - name: open-iscsi
+          - {name: open-iscsi, manager: Apt}
+          - {name: iscsi-initiator-utils, manager: Dnf}
         kernelModules:
           - name: iscsi_tcp
         units:

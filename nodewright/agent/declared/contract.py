@@ -33,3 +33,5 @@ class Assignment:
     """The package's interrupt is skipped, so the stage may change nothing that needs it (INS-8)."""
     repair_except: list[str] | None = None
     """In a repair, the items to leave as they are (INS-6)."""
+    services: list[str] = field(default_factory=list)
+    """The services of a pending interrupt, which the host must have (CFG-4)."""

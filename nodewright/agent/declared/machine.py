@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import subprocess
+import tempfile
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -253,6 +254,8 @@ def _enter(root: Path) -> None:
 
 
 def _memory_file() -> BinaryIO:
+    if not hasattr(os, "memfd_create"):  # some builds of Python lack it
+        return tempfile.TemporaryFile("a+b", dir="/dev/shm")  # noqa: S108
     return os.fdopen(os.memfd_create("nodewright"), "a+b")
 
 

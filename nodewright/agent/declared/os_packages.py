@@ -15,6 +15,7 @@ from nodewright.agent.errors import AgentError
 _LOCK_SECONDS: Final = 300
 _RETRY_SECONDS: Final = 5
 _UNATTENDED: Final = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND": "1"}
+_UNIT_FILE: Final = re.compile(r".*/systemd/system/[^/@]+\.(service|socket|timer|path)")
 _APT: Final = (
     "apt-get",
     "-qy",
@@ -29,9 +30,12 @@ def items(declared: Sequence[Mapping[str, str]]) -> Iterator[Item]:
     """Yield the items of `osPackages`. Removals come first, because they can make room for a replacement."""
     for present in (False, True):
         chosen = [each for each in declared if (each.get("state") != "Absent") == present]
-        versions = {each["name"]: each.get("version", "") for each in chosen}
-        for name, version in versions.items():
-            yield OsPackage(f"osPackages[{name}]", name, version, present, versions)
+        for each in chosen:
+            manager = each.get("manager", "")
+            # A host has one manager, so packages for the other one join no transaction.
+            versions = {o["name"]: o.get("version", "") for o in chosen if o.get("manager", "") == manager}
+            name = each["name"]
+            yield OsPackage(f"osPackages[{name}]", name, versions[name], present, versions, manager)
 
 
 @dataclass(frozen=True)
@@ -44,9 +48,15 @@ class OsPackage(Item):
     present: bool
     together: dict[str, str] = field(compare=False)
     """The packages of the same transaction, with their versions. Pinned versions often depend on each other."""
+    manager: str = field(default="", compare=False)
+    """If set, hosts with another package manager skip the item."""
 
     def provides(self, where: str) -> bool:
         return True
+
+    def skipped(self, machine: Machine) -> str:
+        is_foreign = machine.live and self.manager and _manager_name(machine) not in ("", self.manager)
+        return f"it is only for {self.manager}" if is_foreign else super().skipped(machine)
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         _manager(machine)
@@ -58,6 +68,8 @@ class OsPackage(Item):
         versions = self.read(machine)
         if (self.version in versions if self.version else bool(versions)) == self.present:
             return None
+        if self.present and not self.version and _manager(machine).is_provided(self.target, record):
+            return None
         after = (self.version or "installed") if self.present else "absent"
         return Difference(self.label, versions[0] if versions else "absent", after, needs_interrupt=True)
 
@@ -65,16 +77,31 @@ class OsPackage(Item):
         differing = {
             name: version
             for name, version in self.together.items()
-            if version or replace(self, target=name, version="").compare(machine, record)
+            if version or replace(self, target=name, version="").compare(machine, Record(self))
         }
         if self.present:
-            _manager(machine).install(differing)
+            try:
+                _manager(machine).install(differing)
+            except AgentError as error:  # apt also tries again to configure what failed for others (CFG-5)
+                wanted = (replace(self, target=name, version=version) for name, version in differing.items())
+                if any(each.compare(machine, Record(each)) for each in wanted):
+                    raise
+                machine.notices.append(f"{self.label}: is installed, although {machine.redacted(str(error))}")
+            record.notes["resolved"] = True
         else:
             _manager(machine).remove(list(differing))
         machine.flush()
 
     def restore(self, machine: Machine, record: Record) -> None:
-        """Leave the package as it is."""
+        """Leave the package as it is, and say what stays."""
+        if not self.present or record.original or not _manager_name(machine) or not self.read(machine):
+            return
+        files = _manager(machine).files(self.target)
+        units = sorted({each.rpartition("/")[2] for each in files if _UNIT_FILE.fullmatch(each)})
+        stays = [f"the enabled unit {each}" for each in units if _is_enabled(machine, each)]
+        stays += [f"the kernel arguments of {each}" for each in files if each.startswith("/etc/default/grub.d/")]
+        listed = f", with {', '.join(stays)}" if stays else ""
+        machine.notices.append(f"{self.label}: stays installed{listed}; to remove it, declare it as Absent")
 
     def removal(self, record: Record) -> Difference | None:
         return None
@@ -87,6 +114,19 @@ class _Apt:
     def versions(self, name: str) -> list[str]:
         shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status} ${Version}\\n", "--", name).out
         return re.findall(r"^installed (\S+)", shown, re.MULTILINE)
+
+    def is_provided(self, name: str, record: Record) -> bool:
+        """Whether an installed package provides the name, and apt knows no real package that has it."""
+        shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status} ${Provides}\\n").out
+        if not re.search(rf"^installed (.*, )?{re.escape(name)}(,| \(|$)", shown, re.MULTILINE):
+            return False
+        if "resolved" in record.notes:
+            return True
+        known = self.machine.ask("apt-cache", "-oAPT::Cmd::Pattern-Only=true", "show", "--", name).out
+        return not re.search(r"^Filename:", known, re.MULTILINE)
+
+    def files(self, name: str) -> list[str]:
+        return self.machine.ask("dpkg-query", "-L", "--", name).out.splitlines()
 
     def install(self, versions: Mapping[str, str]) -> None:
         self._recover()
@@ -119,6 +159,13 @@ class _Dnf:
         result = self.machine.ask("rpm", "-q", "--queryformat", forms, "--", name)
         return result.out.split() if result.code == 0 else []
 
+    def is_provided(self, name: str, record: Record) -> bool:
+        """Whether dnf has chosen a provider, which is still installed. Only dnf knows whether the name is real."""
+        return "resolved" in record.notes and self.machine.ask("rpm", "-q", "--whatprovides", "--", name).code == 0
+
+    def files(self, name: str) -> list[str]:
+        return self.machine.ask("rpm", "-ql", "--", name).out.splitlines()
+
     def install(self, versions: Mapping[str, str]) -> None:
         names = [f"{name}-{version}" if version else name for name, version in versions.items()]
         _transact(self.machine, "dnf", "-y", "--refresh", "--setopt=install_weak_deps=False", "install", *names)
@@ -129,11 +176,19 @@ class _Dnf:
 
 
 def _manager(machine: Machine) -> _Apt | _Dnf:
-    if machine.has("apt-get"):
-        return _Apt(machine)
-    if machine.has("dnf"):
-        return _Dnf(machine)
+    if name := _manager_name(machine):
+        return _Apt(machine) if name == "Apt" else _Dnf(machine)
     raise AgentError("the host has neither apt-get nor dnf; install the package with a script")
+
+
+def _manager_name(machine: Machine) -> str:
+    if machine.has("apt-get") and machine.has("dpkg-query"):  # zypper has an apt-get too
+        return "Apt"
+    return "Dnf" if machine.has("dnf") else ""
+
+
+def _is_enabled(machine: Machine, unit: str) -> bool:
+    return machine.runs_systemd and machine.ask("systemctl", "is-enabled", "--", unit).out.strip() == "enabled"
 
 
 def _transact(machine: Machine, *command: str, check: bool = True) -> None:
@@ -141,8 +196,7 @@ def _transact(machine: Machine, *command: str, check: bool = True) -> None:
     scope = ("systemd-run", "--scope", "--quiet", "--collect", "--") if machine.runs_systemd else ()
     deadline = time.monotonic() + _LOCK_SECONDS
     while True:
-        result = replace(machine.ask(*scope, *command, environment=_UNATTENDED), program=command[0])
-        machine.output.say(machine.redacted(result.out + result.err))
+        result = replace(machine.follow(*scope, *command, environment=_UNATTENDED), program=command[0])
         if not _is_locked(result) or time.monotonic() > deadline:
             break
         machine.output.say("waiting for another process to release the package manager's lock")

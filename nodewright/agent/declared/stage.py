@@ -12,20 +12,20 @@ from typing import Any, Final
 
 from nodewright.agent import durable
 from nodewright.agent.arguments import Invocation
-from nodewright.agent.declared import drift
+from nodewright.agent.declared import drift, restarts
 from nodewright.agent.declared.contract import VARIABLE, Assignment
 from nodewright.agent.declared.files import SECRET
 from nodewright.agent.declared.item import digest
 from nodewright.agent.declared.kinds import KINDS, TYPES, sources_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.package import HostPackage, locked
+from nodewright.agent.declared.package import Comparison, HostPackage, locked
 from nodewright.agent.declared.scripts import Script
 from nodewright.agent.errors import AgentError, InterruptNeededError
 from nodewright.agent.host import Host
 from nodewright.agent.interrupts import begin_anew
 from nodewright.agent.output import Output
-from nodewright.agent.report import Options, Report, clipped
+from nodewright.agent.report import Change, Options, Report, clipped
 from nodewright.agent.settings import Settings
 from nodewright.agent.shutdown import Shutdown
 
@@ -52,7 +52,8 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
                     package = HostPackage(
                         machine, assignment.owner, declaration, assignment.peers, lambda: shutdown.requested
                     )
-                    _run_mode(invocation, _limited(package, assignment), assignment, force=settings.always_run)
+                    found = _run_mode(invocation, _limited(package, assignment), assignment, force=settings.always_run)
+                _pass_on(found, output)
         except (AgentError, OSError) as error:
             output.warn(str(error))
             with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
@@ -72,7 +73,22 @@ def inspect(invocation: Invocation, environment: Mapping[str, str], options: Opt
     secrets = _secrets(assignment, environment, sources)
     machine = Machine(host, Ledger(host, TYPES), output, True, environment, sources, secrets, options.run_checks)
     package = HostPackage(machine, assignment.owner, declaration, assignment.peers)
-    return drift.report_of(package, show_content=options.show_content)
+    found = drift.report_of(package, show_content=options.show_content)
+    missing = list(restarts.problems(package, assignment.services))
+    if missing and any(each.interrupt for each in found.changes):
+        # The stage will fail before its first write, so it needs no drain (CFG-4).
+        return Report("differs", [Change("interrupt", "impossible", "the stage fails")], missing[0], found.warnings)
+    return replace(found, warnings=[*(f"interrupt: {each}" for each in missing), *found.warnings])
+
+
+def _pass_on(found: Comparison, output: Output) -> None:
+    """Log the warnings of a stage that has succeeded, and leave them for `explain` (CFG-4)."""
+    warnings = [*found.warnings, *(f"{item}: {why}" for item, why in found.unknown.items())]
+    for warning in warnings:
+        output.warn(warning)
+    if warnings:
+        with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
+            file.write(Report("same", warnings=warnings).encoded(_LONGEST_MESSAGE).encode())
 
 
 def _assignment(environment: Mapping[str, str]) -> Assignment:
@@ -118,27 +134,32 @@ def _sources(assignment: Assignment, declaration: Mapping[str, Any]) -> dict[str
     return {source: path.read_bytes() if path.is_file() else None for source, path in paths.items()}
 
 
-def _run_mode(invocation: Invocation, package: HostPackage, assignment: Assignment, *, force: bool) -> None:
+def _run_mode(invocation: Invocation, package: HostPackage, assignment: Assignment, *, force: bool) -> Comparison:
     if invocation.is_check:
+        restarts.check(package, assignment.services if assignment.interrupt else (), is_applied=True)
         # An inspection follows a repair. Without an interrupt, what differs again is only reported (INS-6).
         if assignment.repair_except is None or assignment.interrupt or invocation.stage != "config":
-            package.verify(assignment.interrupt)
+            return package.verify(assignment.interrupt)
     elif invocation.stage == "post-interrupt":
         drift.forget_interrupt(package)
         package.resume()
     else:
-        _apply(package, assignment, force=force)
+        return _apply(package, assignment, force=force)
+    return Comparison()
 
 
-def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> None:
+def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> Comparison:
     for record in package.machine.ledger.records.values() if force else ():
         if isinstance(record.item, Script) and package.owner in record.owners:
             record.notes.clear()
     if assignment.undrained and (items := [each.item for each in drift.report_of(package).changes if each.interrupt]):
+        restarts.check(package, assignment.services)
         raise InterruptNeededError(", ".join(items))
     if assignment.interrupt:
+        restarts.check(package, assignment.services)
         package = replace(package, before_change=partial(drift.await_interrupt, package))
     else:
         drift.forget_interrupt(package)
-    package.apply()
+    applied = package.apply()
     drift.note_sources(package)
+    return applied

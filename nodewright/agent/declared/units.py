@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+from nodewright.agent.declared import unit_files
 from nodewright.agent.declared.files import File
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.machine import PATH, UNITS, Machine
@@ -71,7 +72,21 @@ class UnitFile(File):
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         if machine.live:
             _check_systemd(machine)
+        name = PurePosixPath(self.target).name
+        if self.link and (real := unit_files.shown(machine, name, "Id")) not in ("", name):
+            raise AgentError(f"the name is an alias, and masking it would leave the unit enabled; write {real}")
         super().check(machine, leaving)
+
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        yield from super().warnings(machine)
+        name, is_dropin, _ = self.target.rpartition("/")[0].rpartition("/")[2].rpartition(".d")
+        if not is_dropin or not NAME.fullmatch(name) or self.content is None:
+            return
+        if not any(key.endswith(f"/{name}") for key in machine.wanted) and not unit_files.exists(machine, name):
+            yield "the host has no such unit, so the drop-in has no effect until the unit is installed"
+        yield from unit_files.overrides(machine, self.target, self.content)
+        if name == "containerd.service":
+            yield from unit_files.fixed_limits(machine, self.content)
 
     def restore(self, machine: Machine, record: Record) -> None:
         name = PurePosixPath(self.target).name
@@ -106,8 +121,17 @@ class Enablement(Item):
             advice = "give it an [Install] section" if state == "static" else "unmask it"
             raise NotYetError(f"the unit is {state} and cannot be enabled; {advice}", f"/{self.target}")
 
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        if self.enabled:
+            return
+        state = self.read(machine)
+        if state == "not-found" and not any(key.endswith(f"/{self.target}") for key in machine.wanted):
+            yield "the host has no such unit, so there is nothing to turn off; check the name"
+        elif state in ("static", "generated"):
+            yield f"the unit is {state} and cannot be disabled, so a boot may start it; use state: Masked"
+
     def read(self, machine: Machine) -> Any:
-        return machine.ask("systemctl", "is-enabled", "--", self.target).out.strip() or "not-found"
+        return machine.ask("systemctl", "is-enabled", "--", _real(machine, self.target)).out.strip() or "not-found"
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
         state = self.read(machine)
@@ -116,6 +140,9 @@ class Enablement(Item):
         return Difference(self.label, state, "enabled" if self.enabled else "disabled")
 
     def apply(self, machine: Machine, record: Record) -> None:
+        if (real := _real(machine, self.target)) != self.target:
+            record.notes["unit"] = real
+            machine.ledger.save()
         self._set(machine, enabled=self.enabled)
 
     def restore(self, machine: Machine, record: Record) -> None:
@@ -125,7 +152,7 @@ class Enablement(Item):
 
     def _set(self, machine: Machine, *, enabled: bool) -> None:
         # A needless reload can take devices from running containers.
-        machine.run("systemctl", "enable" if enabled else "disable", "--no-reload", "--", self.target)
+        machine.run("systemctl", "enable" if enabled else "disable", "--no-reload", "--", _real(machine, self.target))
         machine.flush()
 
 
@@ -141,11 +168,16 @@ class Activity(Item):
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         _check_systemd(machine)
 
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        for trigger in () if self.started else unit_files.shown(machine, self._unit(machine), "TriggeredBy").split():
+            if f"{self.TYPE} {trigger}" not in machine.wanted and _show(machine, trigger)["ActiveState"] in _RUNNING:
+                yield f"{trigger} can start the unit again; stop that too"
+
     def read(self, machine: Machine) -> Any:
-        return _show(machine, self.target)["ActiveState"] not in _STOPPED
+        return _show(machine, self._unit(machine))["ActiveState"] not in _STOPPED
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
-        shown = _show(machine, self.target)
+        shown = _show(machine, self._unit(machine))
         state = shown["ActiveState"]
         if state in (_RUNNING if self.started else _STOPPED):
             return None
@@ -159,19 +191,33 @@ class Activity(Item):
 
     def apply(self, machine: Machine, record: Record) -> None:
         machine.refresh([UNITS])
-        machine.ask("systemctl", "reset-failed", "--", self.target)  # a broken version may have hit the start limit
-        machine.run("systemctl", "start" if self.started else "stop", "--", self.target)
-        if self.started and Systemd(machine.host.root, {"PATH": PATH}, machine.output).stays_up(self.target) != 0:
-            machine.ask("systemctl", "stop", "--", self.target)  # a retry could see it between two crashes
-            raise AgentError(f"the unit started, but did not stay up; see journalctl -u {self.target}")
+        unit = self._unit(machine)
+        machine.ask("systemctl", "reset-failed", "--", unit)  # a broken version may have hit the start limit
+        machine.run("systemctl", "start" if self.started else "stop", "--", unit)
+        if self.started and Systemd(machine.host.root, {"PATH": PATH}, machine.output).stays_up(unit) != 0:
+            machine.ask("systemctl", "stop", "--", unit)  # a retry could see it between two crashes
+            raise AgentError(f"the unit started, but did not stay up; see journalctl -u {unit}")
         record.notes["boot"] = machine.host.boot_id() if self.started else ""  # systemd forgets an unused unit
 
     def restore(self, machine: Machine, record: Record) -> None:
         machine.refresh([UNITS])
         if self.read(machine) != record.original:
-            result = machine.ask("systemctl", "start" if record.original else "stop", "--", self.target)
+            result = machine.ask("systemctl", "start" if record.original else "stop", "--", self._unit(machine))
             if result.code != 0:  # an error would keep the unit's files, which may be the cause, from being restored
                 machine.output.warn(f"{self.label}: {result.error()}")
+
+    def _unit(self, machine: Machine) -> str:
+        return _remembered(machine, self.target) or self.target
+
+
+def _real(machine: Machine, name: str) -> str:
+    """Return the unit for which a name stands."""
+    return _remembered(machine, name) or unit_files.shown(machine, name, "Id") or name
+
+
+def _remembered(machine: Machine, alias: str) -> str:
+    """Disabling a unit removes its aliases, so the ledger keeps what an alias stood for."""
+    return str(machine.record(Enablement("", alias, enabled=False)).notes.get("unit", ""))
 
 
 def _check_systemd(machine: Machine) -> None:

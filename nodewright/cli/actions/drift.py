@@ -87,6 +87,8 @@ def _add(table: Table, row: _Row, wait: str) -> None:
     texts = [_described(each, finding) for each in finding.changes] if report else list(finding.verify)
     texts += [f"and {report.more} more"] if report and report.more else []
     texts += filter(None, [report.message if report else "", wait and f"repair: {wait}"])
+    warnings = list(report.warnings) if report else []
+    texts += [f"warning: {each}" for each in warnings]
     item: dict[str, Any] = {
         "nodewright": row.cr,
         "node": row.node,
@@ -97,6 +99,7 @@ def _add(table: Table, row: _Row, wait: str) -> None:
         "moreItems": report.more if report else 0,
         "repairFailed": list(finding.failed),
         "message": wait or (report.message if report else ""),
+        **({"warnings": warnings} if warnings else {}),
     }
     since = age(time.time() - finding.time) if finding.time else ""
     table.add((row.cr, row.node, row.package, row.result, since, "; ".join(texts)), item, f"node/{row.node}")

@@ -17,6 +17,7 @@ from nodewright.cli.explain.at_work import leaderless
 from nodewright.cli.explain.batch_members import NOBODY, Members, members_of, release_by
 from nodewright.cli.explain.earlier_versions import EARLIER_VERSIONS, earlier_versions
 from nodewright.cli.explain.held import Held, then_of
+from nodewright.cli.explain.host_warnings import HOST_WARNINGS, host_warnings
 from nodewright.cli.explain.refusals import NOTHING, Told, refusals
 from nodewright.cli.explain.remedies import command_for, has_work_left, leaving_command, then_for
 from nodewright.cli.explain.since import since_of
@@ -54,6 +55,7 @@ TOLD: Final = (
     "RebootNotConfirmed",
     "Drifted",
     _DRIFT_UNWATCHED,
+    HOST_WARNINGS,
     EARLIER_VERSIONS,
     _CONFIG_UPDATE_HELD,
     Code.LEGACY_HOLD.value,
@@ -129,6 +131,7 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
         faults = "; ".join(str(fault) for fault in cr.faults)
         return Explanation(cr.name, _status(plan), 0, 0, _conditions(plan) | {"InvalidSpec": faults}, held, silent)
     status, conditions = _status(plan), _conditions(plan) | earlier_versions(cr, plan, sight.catalog.revisions(cr.name))
+    conditions |= host_warnings(cr, sight.stores.nodes.values(), sight.stores.pods.values())
     if is_held(cr) and any(each.drift_detection is not None for each in cr.spec.packages.values()):
         state, verb = ("disabled", "enable") if is_disabled(cr) else ("paused", "resume")
         conditions[_DRIFT_UNWATCHED] = f"the NodeWright is {state}; run: kubectl nodewright {verb} {cr.name}"
@@ -392,8 +395,11 @@ def _show_node(session: Session, sight: Sight, cr: CR, found: Explanation, node:
     if session.flags.output is Output.NAME:
         session.printer.line(f"node/{node}")
         return 0
+    own = [each for each in sight.stores.nodes.values() if each.name == node]
+    warnings = host_warnings(cr, own, sight.stores.pods.values()).get(HOST_WARNINGS, "")
     if name is None:
         session.printer.line(f"{node}: {_unheld(sight, cr, node)} for NodeWright {cr.name}")
+        _labelled(session, ("Warnings", warnings))
         return 0
     session.printer.line(f"{node}: {session.printer.painted(name.status)} for NodeWright {cr.name}")
     _labelled(
@@ -407,6 +413,7 @@ def _show_node(session: Session, sight: Sight, cr: CR, found: Explanation, node:
         ("Unblocks when", name.release),
         ("Run", name.command),
         ("Then", then_of([name])),
+        ("Warnings", warnings),
     )
     return 0
 

@@ -108,7 +108,7 @@ class Inspector:
 
     async def _whole(self, pods: Sequence[Pod], package: str, short: Report) -> Report:
         """Return the report from the log, which has more room than a termination message."""
-        if not short.changes:
+        if not short.changes and not short.warnings:
             return short
         try:
             log = await self._session.client.logs(
@@ -119,7 +119,7 @@ class Inspector:
                 self._session.printer.note(f"{pods[-1].spec.node_name}: details are missing without the log: {error}")
             return short
         whole = parse_report(log.rstrip().rpartition(b"\n")[2])
-        return whole if whole is not None and whole.changes else short
+        return whole if whole is not None and whole.result is short.result else short
 
     async def _remove(self, node: str) -> None:
         name = self._running.pop(node)[0].metadata.name

@@ -22,7 +22,7 @@ from nodewright.cli.preview.local_stores import imagine
 from nodewright.engine.inspections.jobs import is_being_changed
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.unresponsive import is_ready
-from nodewright.model.inspection import Report, Result
+from nodewright.model.inspection import Report
 from nodewright.model.objects import Node, ObjectMeta
 from nodewright.model.snapshot import UNKNOWN_AGENT_IMAGE, Snapshot
 from nodewright.operator.caches import api_resources as resources
@@ -185,8 +185,10 @@ def _print(printer: Printer, found: _Preview) -> None:
         if report.more:
             printer.line(f"    and {report.more} more")
         if report.message:
-            hint = "; add --run-checks" if report.result is not Result.UNKNOWN and "scripts[" in report.message else ""
+            hint = "; add --run-checks" if "its check was not run" in report.message else ""
             printer.line(printable(f"    {report.message}{hint}", one_line=True))
+        for warning in report.warnings:
+            printer.line(printable(f"    warning: {warning}", one_line=True))
     for package in found.image_packages:
         printer.line(f"  {package}: not inspected, because it is an image package")
     for why in sorted(set(found.skipped.values())):

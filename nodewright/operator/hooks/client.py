@@ -163,6 +163,8 @@ async def _request(endpoint: Endpoint, message: Message) -> Response:
         method, body, limit = "GET", None, _READ_OF_QUERY
         path = url.path.rstrip("/").removesuffix(_QUERY_PATH) + _QUERY_PATH
         url = url.with_path(path).with_query(url.query).update_query(query=query_for(query, message.node))
+        if "partial_response" not in url.query:  # otherwise Thanos without a store returns an empty success
+            url = url.update_query(partial_response="false")
     replaced = {name.lower() for name, _ in endpoint.headers}
     headers = {name: value for name, value in headers.items() if name.lower() not in replaced} | dict(endpoint.headers)
     async with (

@@ -375,6 +375,7 @@ def host_packages() -> Iterator[Case]:
         host(files=[{"path": "/" + "a" * 256, "content": "a" * 2**20}]),
         host(lines=[{"path": "/etc/a", "match": "("}]),
         host(sysctls={"kernel.shmmax": 2**63, "vm.swappiness": "1\n"}, sysfs={"/sys/a": ""}),
+        host(sysctls={"net.ipv4.conf.*.rp_filter": 0}),
         host(units=[{"name": "getty@.service", "enabled": True, "dropins": [{"name": "a.conf"}]}]),
         host(sysfs={f"/sys/{number}": 1 for number in range(257)}),
         host(scripts=[{"name": "install", "check": ""}]),
@@ -382,6 +383,11 @@ def host_packages() -> Iterator[Case]:
     yield from _spec("HST-6", host(files=[file], lines=[{"path": "/etc/a", "line": "b"}]))
     yield from _warned(
         host(osPackages=[{"name": "containerd", "state": "Absent"}]),
+        host(sysctls={"net.nf_conntrack_max": 0}, kernelArguments=["root=/dev/sda", "isolcpus=2", "3"]),
+        host(
+            files=[{"path": path, "content": ""} for path in ("/etc/default/grub", "/etc/sysctl.d/a", "/etc/modules")]
+        ),
+        host(files=[{"path": "/a", "content": "#!/bin/sh\r\n"}], scripts=[{"name": "a", "apply": "#!/bin/sh\r\n"}]),
         host(sysctls={"kernel.panic": 0}, units=[{"name": "kubelet.service", "content": "a", "enabled": False}]),
         host(files=[{"path": "/etc/containerd/key", "content": "-----BEGIN PRIVATE KEY-----"}]),
     )

@@ -2,6 +2,7 @@ import os
 
 import pytest
 
+from tests.unit.host.tools import Tools
 from tests.unit.host.trees import Tree
 
 
@@ -9,3 +10,8 @@ from tests.unit.host.trees import Tree
 def tree(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)  # the virtual machine's tests cut the power
     return Tree(tmp_path / "root")
+
+
+@pytest.fixture
+def tools(tree, monkeypatch):
+    return Tools(tree, monkeypatch)

@@ -43,7 +43,10 @@ class Tree:
         return self._call(HostPackage.apply, host, owner, **options)
 
     def compare(self, host, owner="demo/tuning", **options):
-        return self._call(HostPackage.compare, host, owner, **options).differences
+        return self.comparison(host, owner, **options).differences
+
+    def comparison(self, host, owner="demo/tuning", **options):
+        return self._call(HostPackage.compare, host, owner, **options)
 
     def _call(self, method, host, owner, *, peers=None, live=False, machine=Machine, **options):
         root = HostRoot(str(self.root))

@@ -35,6 +35,7 @@ class Fleet(World):
         self.keeps_request = False
         for name, host in self.hosts.items():
             host.put(SWAPPINESS, "60\n")
+            host.put("/usr/bin/apt-get")  # such a host asks for a reboot with a file
             self.power_cycle(name)
         self.boots.clear()
 
@@ -84,9 +85,13 @@ class Fleet(World):
             self.power_cycle(pod["nodeName"])
         if kind == "inspect":
             return self._end(job, container_statuses=tuple(self._agent(pod, each) for each in pod["containers"]))
+        ran = []
         for container in pod["initContainers"][1:] if "NODEWRIGHT_HOST_PACKAGE" in str(pod) else ():
-            if (status := self._agent(pod, container)).state.terminated.exit_code:
-                return self._end(job, init_container_statuses=(status,))
+            ran.append(self._agent(pod, container))
+            if ran[-1].state.terminated.exit_code:
+                return self._end(job, init_container_statuses=tuple(ran[-1:]))
+        if any(each.state.terminated.message for each in ran):
+            return self._end(job, init_container_statuses=tuple(ran))
         return super().succeed(what)
 
     def _end(self, job, **statuses):

@@ -216,3 +216,17 @@ async def test_teams_gets_an_adaptive_card_with_plain_text(tmp_path):
     assert (message["type"], attachment["contentType"]) == ("message", "application/vnd.microsoft.card.adaptive")
     text = "NodeWright tuning: the rollout is stalled: [a](b) _c_"
     assert attachment["content"]["body"] == [{"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text}]}]
+
+
+@pytest.mark.parametrize(("own", "sent"), [("", "false"), ("?partial_response=true", "true")])
+async def test_a_query_asks_for_a_complete_response(tmp_path, own, sent):
+    """HOK-2, GUA-4: Thanos without a store would otherwise return an empty success."""
+    seen = []
+
+    async def respond(request, body):
+        seen.append(request.query.getall("partial_response"))
+        return web.Response(status=503, text="No StoreAPIs matched")
+
+    async with hook_server(tmp_path, respond, tls=False) as server:
+        reply = await ask(tmp_path, {**server.entry, "url": server.entry["url"] + own}, query="up == 0")
+    assert (reply.verdict, seen[0]) == ("unknown", [sent])

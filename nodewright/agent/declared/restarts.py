@@ -1,0 +1,44 @@
+"""Checks that the host has the units which a package's interrupt will restart (CFG-4)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import PurePosixPath
+
+from nodewright.agent.declared import unit_files
+from nodewright.agent.declared.kinds import items_of
+from nodewright.agent.declared.os_packages import OsPackage
+from nodewright.agent.declared.package import HostPackage
+from nodewright.agent.declared.scripts import Script
+from nodewright.agent.declared.units import NAME
+from nodewright.agent.errors import AgentError
+
+
+def check(package: HostPackage, services: Sequence[str], *, is_applied: bool = False) -> None:
+    """Raise AgentError for a missing unit. Until the package is applied, one of its items may still install it."""
+    for problem in problems(package, services, is_applied=is_applied):
+        raise AgentError(f"interrupt: {problem}")
+
+
+def problems(package: HostPackage, services: Sequence[str], *, is_applied: bool = False) -> Iterator[str]:
+    """Yield why the restart of a service, or the package's drop-in for it, would have no effect."""
+    machine, items = package.machine, items_of(package.declaration)
+    if not machine.runs_systemd:
+        return
+    for service in services:
+        name = _full(service)
+        if not NAME.fullmatch(name) or unit_files.exists(machine, name):  # systemctl also takes patterns
+            continue
+        providers = (name, f"{name.partition('@')[0]}@{PurePosixPath(name).suffix}")
+        if not is_applied and any(
+            PurePosixPath(item.target).name in providers
+            or isinstance(item, Script)
+            or (isinstance(item, OsPackage) and item.present and item.compare(machine, machine.record(item)))
+            for item in items
+        ):
+            continue
+        yield f"the host has no unit {name}; correct the name under services, or install the unit"
+
+
+def _full(service: str) -> str:
+    return service if NAME.fullmatch(service) else f"{service}.service"
