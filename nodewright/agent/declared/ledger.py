@@ -37,6 +37,7 @@ class Ledger:
         self.pending: list[str] = []
         """The refreshes, such as a reload of systemd, that written files still need."""
         self._directories: list[str] = []
+        self._loaded_fields: dict[str, set[str]] = {}
         if host.path(_FILE).exists():
             self._load(types)
         self._saved = self._text()
@@ -124,6 +125,7 @@ class Ledger:
             for each in stored["records"]:
                 item = types[each["type"]](**each["item"])
                 self.records[item.key] = Record(item, each["owners"], each["original"], each["notes"])
+                self._loaded_fields[item.key] = set(each["item"])
             self.declarations, self.pending = stored["declarations"], stored["pending"]
             self._directories = stored["directories"]
         except (ValueError, KeyError, TypeError) as error:
@@ -131,24 +133,26 @@ class Ledger:
                 f"{_FILE} is damaged or from a newer agent; repair it, or remove it to give up the saved originals"
             ) from error
 
+    def _fields(self, item: Stored) -> dict[str, object]:
+        """Add no field that has its default, so that an older agent can read the ledger until an item needs one."""
+        defaults, kept = {each.name: each.default for each in fields(item)}, self._loaded_fields.get(item.key, ())
+        return {
+            name: value for name, value in vars(item).items() if name in kept or value != defaults.get(name, MISSING)
+        }
+
     def _text(self) -> str:
         return json.dumps(
             {
                 "format": _FORMAT,
                 "records": [
-                    {"type": each.item.TYPE, **vars(each), "item": _fields(each.item)} for each in self.records.values()
+                    {"type": each.item.TYPE, **vars(each), "item": self._fields(each.item)}
+                    for each in self.records.values()
                 ],
                 "declarations": self.declarations,
                 "pending": self.pending,
                 "directories": self._directories,
             }
         )
-
-
-def _fields(item: Stored) -> dict[str, object]:
-    """Leave out defaults, so that an older agent can read the ledger until an item uses a newer field."""
-    defaults = {each.name: each.default for each in fields(item)}
-    return {name: value for name, value in vars(item).items() if value != defaults.get(name, MISSING)}
 
 
 def create_private(path: Path, content: bytes) -> None:

@@ -255,7 +255,7 @@ def _enter(root: Path) -> None:
 
 def _memory_file() -> BinaryIO:
     if not hasattr(os, "memfd_create"):  # some builds of Python lack it
-        return tempfile.TemporaryFile("a+b", dir="/dev/shm")  # noqa: S108
+        return tempfile.TemporaryFile("a+b", dir="/dev/shm")
     return os.fdopen(os.memfd_create("nodewright"), "a+b")
 
 

@@ -594,6 +594,12 @@ spec:
                                 - Present
                                 - Absent
                                 default: Present
+                              manager:
+                                description: If set, hosts with the other package manager skip the item.
+                                type: string
+                                enum:
+                                - Apt
+                                - Dnf
                             required:
                             - name
                           x-kubernetes-list-type: atomic
@@ -796,7 +802,8 @@ spec:
                             - type: string
                             x-kubernetes-int-or-string: true
                         sysfs:
-                          description: Values by path below /sys. A path may contain * as a wildcard.
+                          description: Values by path below /sys. A path may contain *. With a leading -, a host may lack
+                            it.
                           type: object
                           additionalProperties:
                             anyOf:
