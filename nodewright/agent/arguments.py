@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from nodewright.agent import report
 from nodewright.agent.errors import UsageError
+from nodewright.agent.revert import contract as revert
 from nodewright.agent.words import counted
 
 STAGES: Final = ("apply", "config", "upgrade", "uninstall", "post-interrupt")
@@ -33,6 +34,7 @@ USAGE: Final = f"""\
 usage: nodewright-agent MODE ROOT_MOUNT COPY_DIR
        nodewright-agent interrupt ROOT_MOUNT COPY_DIR DATA
        nodewright-agent inspect ROOT_MOUNT COPY_DIR
+       nodewright-agent {"|".join(revert.MODES)} ROOT_MOUNT COPY_DIR
        nodewright-agent --version
        nodewright-agent --supports FEATURE
 MODE: {", ".join(STAGES)}, or one of these with {CHECK}
@@ -77,7 +79,7 @@ def parse(arguments: Sequence[str]) -> Invocation:
     if not arguments:
         raise UsageError("MODE is missing")
     mode, rest = arguments[0], list(arguments[1:])
-    if mode not in (*MODES, INTERRUPT, report.MODE):
+    if mode not in (*MODES, INTERRUPT, report.MODE, *revert.MODES):
         raise UsageError(f"unknown mode {mode!r}")
     data: str | None = None
     if mode == INTERRUPT:

@@ -11,3 +11,7 @@ class AgentError(Exception):
 
 class InterruptNeededError(Exception):
     """A stage on a node in service has found a difference that needs the package's interrupt (INS-8)."""
+
+
+class RevertedError(Exception):
+    """The host has reverted the change that the Job is about (RVT-6). The text names the items and the cause."""

@@ -14,12 +14,13 @@ from typing import Final
 from nodewright.agent import __version__, config, mounts, report
 from nodewright.agent.arguments import USAGE, Invocation, parse
 from nodewright.agent.declared import contract
-from nodewright.agent.errors import AgentError, InterruptNeededError, UsageError
+from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError, UsageError
 from nodewright.agent.host import Host, absolute
 from nodewright.agent.interrupts import InterruptRun
 from nodewright.agent.lock import Lock
 from nodewright.agent.modes import Mode
 from nodewright.agent.output import Output
+from nodewright.agent.revert import contract as revert
 from nodewright.agent.settings import Settings, shown
 from nodewright.agent.shutdown import Shutdown
 from nodewright.agent.tracing import Tracer
@@ -44,7 +45,7 @@ def main(arguments: Sequence[str] | None = None, environment: Mapping[str, str] 
         sys.stdout.write(f"{USAGE}\n")
         return SUCCESS
     if list(arguments[:1]) == ["--supports"]:
-        return SUCCESS if list(arguments[1:]) == [contract.FEATURE] else FAILURE
+        return SUCCESS if list(arguments[1:]) in ([contract.FEATURE], [revert.FEATURE]) else FAILURE
     try:
         invocation = parse(arguments)
     except UsageError as error:
@@ -69,6 +70,8 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
     except InterruptNeededError as error:
         output.say(f"nothing was changed, because the node must be drained first: {error}")
         return report.NEEDS_INTERRUPT
+    except RevertedError:
+        return revert.REVERTED
     except AgentError as error:
         output.warn(str(error))
         succeeded = False
@@ -99,17 +102,26 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
     copy_dir = host.path(invocation.copy_dir)
     if invocation.interrupt is not None:
         package, version = _interrupted(copy_dir, settings)
-        return InterruptRun(
+        output = Output.of_package(host, settings, package, version)
+        resource_id = settings.resource_id or absolute(invocation.copy_dir).name
+        attempt = InterruptRun(
             invocation.interrupt,
             host=host,
             root_dir=settings.root_dir,
-            resource_id=settings.resource_id or absolute(invocation.copy_dir).name,
+            resource_id=resource_id,
             lost_boot=None if copy_dir.exists() else settings.boot_id,
             environment=environment,
-            output=Output.of_package(host, settings, package, version),
+            output=output,
             tracer=tracer,
             shutdown=shutdown,
-        ).run()
+        )
+        if not host.path(revert.DIRECTORY).is_dir():
+            return attempt.run()
+        from nodewright.agent.revert.interrupt import protected
+        from nodewright.agent.revert.store import Store
+
+        reboot = resource_id if invocation.interrupt.type == "node_restart" else None
+        return protected(Store.of(host, output), revert.protections(environment), attempt.run, reboot=reboot)
     package_config = config.load(copy_dir)
     output = Output.of_package(host, settings, package_config.name, package_config.version)
     # Use the NodeWright's name for the package: two packages of one image have the same name in config.json and may run

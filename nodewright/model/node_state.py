@@ -44,6 +44,8 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     interrupt_needed: bool | None = None  # False: it runs undrained; True: its stage asked for the interrupt (INS-8)
     repair_except: tuple[str, ...] | None = None  # set in a repair: the items that it leaves (INS-6)
     other: tuple[tuple[str, bytes], ...] = ()
+    unconfirmed: str = ""  # identifies a change that the host reverts unless a pod confirms it (RVT-3)
+    reverted: str = ""  # what the host has reverted, and why (RVT-6)
 
     @property
     def key(self) -> str:
@@ -74,6 +76,11 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
         """Whether the stages run because of drift, and no edit has come since."""
         return self.repair_except is not None and not self.config_keys and not self.stage.is_uninstall
 
+    @property
+    def is_reverted(self) -> bool:
+        """Whether the host has reverted the package's change, and no edit or rerun has come since (RVT-6)."""
+        return bool(self.reverted) and self.state is State.ERRORING
+
     def at(self, stage: Stage, state: State) -> bool:
         """Whether the entry has this stage and state."""
         return self.stage is stage and self.state is state
@@ -92,7 +99,7 @@ _EMPTY: NodeState = {}
 _KNOWN = frozenset({
     "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
     "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
-    "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept",
+    "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept", "unconfirmed", "reverted",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -183,6 +190,8 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
             force_steps=known.get("forceSteps") is True,
             interrupt_needed=known["interruptNeeded"] is not False if "interruptNeeded" in known else None,
             repair_except=_texts(known, "repairExcept") if "repairExcept" in known else None,
+            unconfirmed=_text(known, "unconfirmed"),
+            reverted=_text(known, "reverted"),
             other=tuple((k, bytes(v)) for k, v in fields.items() if k not in _KNOWN),
         )
     except ValueError as error:
@@ -261,6 +270,10 @@ def to_fields(entry: Entry) -> dict[str, object]:
         fields["interruptNeeded"] = entry.interrupt_needed
     if entry.repair_except is not None:
         fields["repairExcept"] = list(entry.repair_except)
+    if entry.unconfirmed:
+        fields["unconfirmed"] = entry.unconfirmed
+    if entry.reverted:
+        fields["reverted"] = entry.reverted
     for key, raw in entry.other:
         fields[key] = msgspec.Raw(raw)
     return fields

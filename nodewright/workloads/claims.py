@@ -4,7 +4,7 @@ A matching name is not enough: a Job belongs to a node state entry only if its o
 (LIF-12a, JOB-9).
 """
 
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -12,6 +12,9 @@ from nodewright.api import keys
 from nodewright.model.node_state import Stage
 from nodewright.model.objects import Job, ObjectMeta, Pod, nodewright_uid, owner_uid
 from nodewright.model.snapshot import CR
+
+CONFIRM_STAGE: Final = "confirm"
+"""The value of the stage label on a Job that confirms a host's change (RVT-3)."""
 
 
 class Claim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -42,6 +45,11 @@ def package_label(package: str, version: str) -> str:
 def node_label(node: str) -> str:
     """The value of the label `…/node` (CON-14)."""
     return keys.label_value(node)
+
+
+def confirmation_name(*, cr: str, package: str, version: str, run: str, node: str) -> str:
+    """The name of a Job that confirms a change. Each run has its own, so none waits for a deletion (RVT-3)."""
+    return keys.job_name(cr=cr, package=package, version=version, stage=f"{CONFIRM_STAGE}-{run[:6]}", node=node)
 
 
 def claim_of(claimant: Job | Pod) -> Claim | None:

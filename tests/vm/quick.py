@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
+from nodewright.agent.revert.contract import MODES
 from nodewright.api.nodewright import NodeWrightSpec, parse_nodewright_spec
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node, ObjectMeta
 from nodewright.model.snapshot import CR, PlanSettings
 from nodewright.workloads.configmaps import node_metadata, package_configmap
+from nodewright.workloads.confirmations import confirmation_job, with_members, with_protection
 from nodewright.workloads.interrupt_jobs import interrupt_job
 from nodewright.workloads.jobs import stage_job
 from tests.vm.guest import Guest
@@ -60,8 +62,12 @@ class Quick:
         generation: int = 1,
         secrets: Volumes | None = None,
         check: bool = True,
+        change: str = "",
     ) -> Result:
-        """Run the Job of a stage, such as `apply` or `interrupt`. `name` names both the NodeWright and its package."""
+        """Run the Job of a stage, such as `apply` or `interrupt`. `name` names both the NodeWright and its package.
+
+        `change` identifies an unconfirmed change. With it, the stage may also be `confirm` or `hold`.
+        """
         spec = parse_nodewright_spec({"packages": {name: package}})
         assert isinstance(spec, NodeWrightSpec), spec
         cr, parsed = CR(meta=ObjectMeta(name=name, uid="uid", generation=generation), spec=spec), spec.packages[name]
@@ -70,16 +76,21 @@ class Quick:
         entry = Entry(
             name=name,
             version=parsed.version,
-            stage=Stage(stage),
+            stage=Stage.CONFIG if stage in MODES else Stage(stage),
             state=State.IN_PROGRESS,
             generation=generation,
             interrupt_pending=parsed.interrupt is not None,
+            unconfirmed=change,
         )
         common = {"cr": cr, "package_name": name, "package": parsed, "entry": entry, "node": node, "settings": settings}
         if stage in ("interrupt", "uninstall-interrupt"):
             job = interrupt_job(**common, order=0, stage=entry.stage, interrupt=parsed.interrupt, run="run")
+            job = with_members(job, cr, [entry])
+        elif stage in MODES:
+            job = confirmation_job(cr=cr, entry=entry, mode=stage, run="run", node=node, settings=settings)
         else:
             job = stage_job(**common, order=0)
+            job = with_protection(job, cr, parsed, entry, settings) if change else job
         configmaps = (package_configmap(cr, name, parsed, settings), node_metadata(cr, node, settings))
         result = self.run(job, {**{each["metadata"]["name"]: each["data"] for each in configmaps}, **(secrets or {})})
         assert not check or result.code == 0, result.log

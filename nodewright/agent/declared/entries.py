@@ -66,6 +66,7 @@ def read(machine: Machine, target: str) -> Entry:
 
 def write(machine: Machine, target: str, entry: Entry) -> None:
     """Replace an entry atomically and durably."""
+    machine.before_write(target)
     path = _path(machine, target)
     if not entry.fingerprint:
         durable.remove(path)

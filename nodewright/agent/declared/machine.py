@@ -71,6 +71,10 @@ class Machine:
     """The keys of the items that the package declares."""
     notices: list[str] = field(default_factory=list)
     """What the user must know about the changes of this run, such as what an undo left (CFG-4)."""
+    before_item: Callable[[Stored, bool], None] = lambda _item, _is_restored: None
+    """Called before an item is applied or restored (RVT-2)."""
+    before_write: Callable[[str], None] = lambda _path: None
+    """Called before a file or link is replaced or removed (RVT-2)."""
 
     def record(self, item: Stored) -> Record:
         """Return the item's record, or a new one that is not in the ledger."""
@@ -172,7 +176,7 @@ class Machine:
     def check_refresh(self, name: str) -> None:
         """Raise an error if the refresh that follows a write would fail (HST-5)."""
         boot = self.path("/boot")
-        if name != INITRAMFS or not self.live or not self._command(name) or not boot.is_dir():
+        if name != INITRAMFS or not self.live or not self.refresh_command(name) or not boot.is_dir():
             return
         found = os.statvfs(boot)
         if found.f_flag & os.ST_RDONLY:
@@ -193,7 +197,7 @@ class Machine:
     def awaited_refresh(self, key: str) -> str:
         """Return the program that has yet to run for an item that was written, or ""."""
         names = (name for name in _REFRESHES if self.live and f"{name} {key}" in self.ledger.pending)
-        return next((command[0] for command in map(self._command, names) if command), "")
+        return next((command[0] for command in map(self.refresh_command, names) if command), "")
 
     def refresh(self, names: Iterable[str] = tuple(_REFRESHES)) -> None:
         """Run the refreshes that the package's items need, or that a restored item has left.
@@ -216,14 +220,15 @@ class Machine:
 
     def _run_refresh(self, name: str) -> str:
         """Run a refresh, and return its error or ""."""
-        if command := self._command(name):
+        if command := self.refresh_command(name):
             self.output.say(f"running {' '.join(command)}")
             if (result := self.ask(*command)).code != 0:
                 return str(result.error())
             self.flush()
         return ""
 
-    def _command(self, refresh: str) -> Sequence[str]:
+    def refresh_command(self, refresh: str) -> Sequence[str]:
+        """Return the host's command for a refresh. It is empty if the host has none."""
         return next((each for each in _REFRESHES[refresh] if self.has(each[0])), ())
 
 

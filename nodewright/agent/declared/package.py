@@ -227,6 +227,7 @@ class HostPackage:
                 return
             item = item_of(record)
             with self._naming(item):
+                self.machine.before_item(item, True)
                 self._report(item.removal(record), result)
                 item.restore(self.machine, record)
         self.machine.ledger.forget(record.item.key)
@@ -261,6 +262,7 @@ class HostPackage:
             difference = item.compare(machine, record)
             if difference:
                 item.check(machine, ())
+                machine.before_item(item, False)
             if record.original is None and (difference or item.ALWAYS_SAVED):
                 record.original = item.read(machine)
             if item.conflicts(item_of(record)):

@@ -36,7 +36,7 @@ class Script(Item):
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         for part, text in self.texts.items():
-            program = _interpreter(text)[0]
+            program = interpreter(text)[0]
             if not machine.path(program).is_file():
                 raise NotYetError(f"{part} needs {program}, which the host lacks; change the #! line", program)
 
@@ -76,12 +76,13 @@ class Script(Item):
         machine.flush()
 
     def _run(self, machine: Machine, part: str, accepted: Sequence[int] = (0,)) -> int:
-        result = machine.script(part, _interpreter(self.texts[part]), self.texts[part])
+        result = machine.script(part, interpreter(self.texts[part]), self.texts[part])
         if result.code not in accepted:
             raise result.error()
         return result.code
 
 
-def _interpreter(text: str) -> Sequence[str]:
+def interpreter(text: str) -> Sequence[str]:
+    """Return the command that runs a script."""
     first = text.partition("\n")[0]
     return (first.startswith("#!") and first[2:].strip().split(None, 1)) or _SHELL

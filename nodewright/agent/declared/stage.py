@@ -21,11 +21,15 @@ from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import Comparison, HostPackage, locked
 from nodewright.agent.declared.scripts import Script
-from nodewright.agent.errors import AgentError, InterruptNeededError
+from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError
 from nodewright.agent.host import Host
 from nodewright.agent.interrupts import begin_anew
 from nodewright.agent.output import Output
 from nodewright.agent.report import Change, Options, Report, clipped
+from nodewright.agent.revert import confirmation
+from nodewright.agent.revert import contract as revert
+from nodewright.agent.revert.guard import guarded
+from nodewright.agent.revert.store import Store
 from nodewright.agent.settings import Settings
 from nodewright.agent.shutdown import Shutdown
 
@@ -40,6 +44,9 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
     output = Output.of_package(host, settings, assignment.owner.partition("/")[2], assignment.version)
     with output.log_of(invocation.mode):
         try:
+            protection = next(iter(revert.protections(environment)), None)
+            if protection is not None and invocation.mode in (*revert.MODES, "post-interrupt"):
+                _confirm(host, output, protection, invocation.mode)
             _prepare_interrupt(invocation, host, settings)
             declaration = _declaration(invocation, assignment)
             if declaration is not None:
@@ -52,12 +59,15 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
                     package = HostPackage(
                         machine, assignment.owner, declaration, assignment.peers, lambda: shutdown.requested
                     )
-                    found = _run_mode(invocation, _limited(package, assignment), assignment, force=settings.always_run)
+                    package = _limited(package, assignment)
+                    found = _run_mode(invocation, package, assignment, protection, force=settings.always_run)
                 _pass_on(found, output)
-        except (AgentError, OSError) as error:
-            output.warn(str(error))
+        except (AgentError, OSError, RevertedError) as error:
+            output.warn(f"the host has reverted {error}" if isinstance(error, RevertedError) else str(error))
             with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
                 file.write(str(error)[:_LONGEST_MESSAGE].encode("utf-8", "replace"))
+            if isinstance(error, RevertedError):
+                raise
             return False
         output.say(f"{invocation.mode}: done")
     return True
@@ -91,6 +101,16 @@ def _pass_on(found: Comparison, output: Output) -> None:
             file.write(Report("same", warnings=warnings).encoded(_LONGEST_MESSAGE).encode())
 
 
+def _confirm(host: Host, output: Output, protection: revert.Protection, mode: str) -> None:
+    """Confirm the change without the agents' lock, which another package may hold for a long time (RVT-3)."""
+    try:
+        confirmation.confirm(Store.of(host, output), protection, mode if mode in revert.MODES else revert.CONFIRM)
+    except RevertedError:
+        with contextlib.suppress(AgentError, OSError), locked(host, output):  # otherwise the next change does it
+            confirmation.settle(Store.of(host, output))
+        raise
+
+
 def _assignment(environment: Mapping[str, str]) -> Assignment:
     given = json.loads(environment[VARIABLE])
     return Assignment(**{each.name: given[each.name] for each in fields(Assignment) if each.name in given})
@@ -121,7 +141,7 @@ def _declaration(invocation: Invocation, assignment: Assignment) -> dict[str, An
     """Return the state that the stage wants, or None if it has nothing to do."""
     if invocation.stage == "uninstall":
         return {}
-    if invocation.stage in ("apply", "upgrade") or not assignment.declaration:
+    if invocation.stage in ("apply", "upgrade", *revert.MODES) or not assignment.declaration:
         return None
     declaration: dict[str, Any] = json.loads(Path(assignment.declaration).read_bytes())
     if unknown := sorted(declaration.keys() - KINDS.keys()):
@@ -134,8 +154,17 @@ def _sources(assignment: Assignment, declaration: Mapping[str, Any]) -> dict[str
     return {source: path.read_bytes() if path.is_file() else None for source, path in paths.items()}
 
 
-def _run_mode(invocation: Invocation, package: HostPackage, assignment: Assignment, *, force: bool) -> Comparison:
+def _run_mode(
+    invocation: Invocation,
+    package: HostPackage,
+    assignment: Assignment,
+    protection: revert.Protection | None,
+    *,
+    force: bool,
+) -> Comparison:
     if invocation.is_check:
+        if protection is not None:
+            confirmation.raise_if_reverted(Store(package.machine), protection)
         restarts.check(package, assignment.services if assignment.interrupt else (), is_applied=True)
         # An inspection follows a repair. Without an interrupt, what differs again is only reported (INS-6).
         if assignment.repair_except is None or assignment.interrupt or invocation.stage != "config":
@@ -144,7 +173,8 @@ def _run_mode(invocation: Invocation, package: HostPackage, assignment: Assignme
         drift.forget_interrupt(package)
         package.resume()
     else:
-        return _apply(package, assignment, force=force)
+        with guarded(package.machine, package.owner, protection):
+            return _apply(package, assignment, force=force)
     return Comparison()
 
 

@@ -1,0 +1,129 @@
+"""Protects the writes of one stage (RVT-2). A stage that writes nothing leaves nothing."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import Final
+
+from nodewright.agent.declared import entries
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.os_packages import OsPackage
+from nodewright.agent.declared.record import Stored
+from nodewright.agent.errors import AgentError
+from nodewright.agent.revert import confirmation, records
+from nodewright.agent.revert.contract import DIRECTORY, Protection
+from nodewright.agent.revert.steps import Steps
+from nodewright.agent.revert.store import UNITS, Store
+
+_PROGRAMS: Final = ("sh", "systemctl", "flock", "timeout", "sync", "cp", "mv", "rm", "sort", "grep")
+
+
+@contextlib.contextmanager
+def guarded(machine: Machine, owner: str, protection: Protection | None) -> Iterator[None]:
+    """Run `config` or `uninstall`. The caller holds the agents' lock.
+
+    Raises RevertedError if the host has reverted this very change (RVT-6).
+    """
+    store = Store(machine)
+    with store.locked():
+        confirmation.begin(store, owner, protection)
+    if protection is None:
+        yield
+        return
+    guard = _Guard(store, protection)
+    machine.before_item, machine.before_write = guard.before_item, guard.before_write
+    try:
+        yield
+    finally:
+        guard.end()
+
+
+class _Guard:
+    def __init__(self, store: Store, protection: Protection) -> None:
+        self._store, self._protection, self._machine = store, protection, store.machine
+        self._change = store.change(protection.owner)
+        self._steps = Steps(store, self._change)
+        ledger = self._machine.ledger
+        self._records = {key: records.copy_of(each) for key, each in ledger.records.items()}
+        self._before = {"declaration": ledger.declarations.get(protection.owner), "pending": list(ledger.pending)}
+        self._is_armed = False
+        with store.locked():
+            if self._change.has("armed"):  # an earlier attempt or edit: its first state is the last good one
+                self._arm()
+
+    def before_item(self, item: Stored, is_restored: bool) -> None:
+        change, earlier = self._change, self._records.get(item.key)
+        with self._writing():
+            facts = change.facts
+            if earlier is not None and facts["records"].get(item.key, earlier) is not None:
+                records.keep_original(self._machine, change, item.key)
+            noted = {"records": {item.key: earlier, **facts["records"]}}
+            if not isinstance(item, OsPackage):
+                change.note(**noted, items=[*dict.fromkeys([*facts["items"], item.label])])
+            else:
+                change.note(**noted, kept=sorted({*facts.get("kept", ()), *([] if is_restored else [item.label])}))
+            self._steps.before_item(item, records.record_of(earlier) if earlier else None, is_restored=is_restored)
+
+    def before_write(self, target: str) -> None:
+        if not target.startswith(f"{DIRECTORY}/"):
+            with self._writing():
+                self._change.note(files=sorted({*self._change.facts.get("files", ()), target}))
+                self._steps.before_write(target)
+
+    def end(self) -> None:
+        """Start the countdown."""
+        if self._is_armed:
+            with self._writing():
+                self._store.renew(self._change)
+
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[None]:
+        with self._store.locked():
+            if not self._is_armed:
+                self._arm()
+            confirmation.raise_if_lost(self._store, self._change)
+            yield
+
+    def _arm(self) -> None:
+        store, change, protection = self._store, self._change, self._protection
+        if store.is_reverting:
+            raise AgentError("the host is reverting an earlier change; the next attempt continues")
+        _check(self._machine)
+        store.install()
+        if not change.has("armed"):
+            store.drop(change)
+            own = {key: each for key, each in self._records.items() if protection.owner in each["owners"]}
+            order = max((each.facts["order"] for each in store.changes("armed")), default=0) + 1
+            change.note(owner=protection.owner, order=order, items=[], records=own, **self._before)
+            store.watch(change)
+        change.note(
+            change=protection.change,
+            edition=protection.edition,
+            seconds=protection.seconds,
+            patience=protection.patience,
+            secrets=sorted({*change.facts.get("secrets", ()), *self._machine.secrets}),
+        )
+        if protection.interrupt == "reboot":
+            change.put("reboot")
+        reloaded = ["systemd-sysctl.service"] if protection.interrupt == "restartAllServices" else []
+        self._steps.before_interrupt([*protection.services, *reloaded])
+        store.renew(change)
+        change.put("armed")
+        store.start_timer()
+        self._is_armed = True
+        self._machine.output.say(f"the host reverts this change unless a pod confirms it in {protection.seconds} s")
+
+
+def _check(machine: Machine) -> None:
+    """Raise AgentError if the host could not revert."""
+    missing = [each for each in _PROGRAMS if not machine.has(each)]
+    if not machine.runs_systemd:
+        problem = "does not run systemd"
+    elif missing:
+        problem = f"has no {missing[0]}"
+    elif point := entries.volatile_mount(machine, f"{UNITS}/unit"):
+        problem = f"loses {point} at a reboot"
+    else:
+        return
+    raise AgentError(f"revertAfter: the host {problem}, so it could not revert; set revertAfter: 0s")

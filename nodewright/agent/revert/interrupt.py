@@ -1,0 +1,54 @@
+"""Runs an interrupt on a host that has unconfirmed changes (RVT-4, RVT-5)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Callable
+
+from nodewright.agent.declared.machine import PATH
+from nodewright.agent.revert import trial_boot
+from nodewright.agent.revert.contract import Protection
+from nodewright.agent.revert.store import Change, Store
+from nodewright.agent.systemd import Systemd
+
+
+def protected(store: Store, protections: Sequence[Protection], run: Callable[[], bool], *, reboot: str | None) -> bool:
+    """Call `run` with the countdown of the interrupt's changes running, and return whether the interrupt is done.
+
+    `reboot` identifies the interrupt if it is a reboot. `post-interrupt` reports a revert.
+    """
+    own = [store.change(each.owner) for each in protections]
+    own = [change for change, each in zip(own, protections) if change.facts.get("change") == each.change]
+    with store.locked():
+        for change in own:
+            if change.has("armed") and store.is_held(change):  # a container that is restarted gains no time
+                store.renew(change)
+            if change.has("armed") and reboot is not None:
+                change.put("reboot")
+        if reboot is not None and store.changes("armed"):
+            trial_boot.begin(store, reboot)
+    if reboot is not None:
+        return run()
+
+    def is_void() -> bool:
+        """Whether every package of the interrupt is reverted. The revert has repeated their restarts."""
+        is_all = len(own) == len(protections) > 0 and protections[0].is_alone
+        return is_all and all(map(store.is_lost, own))
+
+    if is_void() or run():
+        return True
+    if any(change.has("armed") for change in own) and not _runs_pods(store, own):
+        store.machine.output.warn("the kubelet or the container runtime did not come back; reverting now")
+        with store.locked():
+            store.decide("services")
+        store.revert_now()
+    return is_void()
+
+
+def _runs_pods(store: Store, changes: Sequence[Change]) -> bool:
+    machine = store.machine
+    systemd = Systemd(machine.host.root, {"PATH": PATH}, machine.output)
+    units = sorted({unit for change in changes for unit in change.text("watched").split()})
+    if any(machine.ask("systemctl", "is-active", "--quiet", unit).code for unit in units):
+        return False
+    return not any(map(systemd.stays_up, units))

@@ -1,0 +1,139 @@
+# Managed by NodeWright. nodewright-revert.timer runs this script while a change of this host is not confirmed.
+# It can be killed at any point. Its next run continues.
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+export PATH LC_ALL=C
+umask 022
+units=/etc/systemd/system
+later=75 # the exit code of a step whose file system is not mounted
+
+put() { # FILE TEXT
+  printf '%s\n' "$2" >"$1.new" && sync "$1.new" && mv -f "$1.new" "$1" && sync "$(dirname "$1")"
+}
+
+armed() {
+  for marker in */armed; do [ ! -e "$marker" ] || echo "${marker%/armed}"; done
+}
+
+any() { # FILE: whether an unconfirmed change has it
+  for each in $changes; do [ ! -e "$each/$1" ] || return 0; done
+  return 1
+}
+
+lines() { # FILE: its lines in all unconfirmed changes
+  for each in $changes; do cat "$each/$1"; done | sort -u
+}
+
+runs_pods() { # CHANGE
+  while read -r unit; do systemctl is-active --quiet -- "$unit" || return 1; done <"$1/watched"
+}
+
+is_shutting_down() {
+  [ "$system" = stopping ] || [ "$(busctl --timeout=2 --auto-start=no get-property org.freedesktop.login1 \
+    /org/freedesktop/login1 org.freedesktop.login1.Manager PreparingForShutdown 2>/dev/null)" = 'b true' ]
+}
+
+trial_failed() {
+  [ -e /boot/grub/nodewright.cfg ] && [ -e trial ] && read -r from word <trial && [ "$from" != "$boot" ] &&
+    ! grep -qF "nodewright.trial=$word" /proc/cmdline
+}
+
+has_time() { # CHANGE: counts the time since the last run
+  read -r period left patience seen at held <"$1/clock" || return 1
+  passed=10
+  [ "$seen" != "$boot" ] || passed=$((now - at))
+  if [ -n "$stopping" ]; then
+    :
+  elif [ -n "$busy" ] && [ "$patience" -gt 0 ]; then
+    patience=$((patience - passed))
+    waits=yes
+  elif [ "$held" = "$boot" ] && runs_pods "$1"; then
+    left=$((left + passed > period ? period : left + passed))
+  else
+    left=$((left - passed))
+  fi
+  put "$1/clock" "$period $left $patience $boot $now $held"
+  [ "$left" -gt 0 ]
+}
+
+keep_journal() {
+  for change in $changes; do
+    [ ! -e "$change/journal" ] || continue
+    put "$change/journal" "$(while read -r unit; do
+      timeout 60 journalctl --no-pager --quiet --lines=20 --unit="$unit" 2>&1
+    done <"$change/watched")"
+  done
+}
+
+run_steps() { # newest first
+  for step in $(for change in $changes; do ls -d "$change"/steps/*.sh 2>/dev/null; done | sort -t/ -k3 -r); do
+    reboots=$reboots sh -e "$step" </dev/null 8<&- 9<&-
+    code=$?
+    [ $code != $later ] || [ -z "$reboots" ] || continue
+    [ $code = 0 ] || head -n 1 "$step" >>"${step%%/*}/failed"
+    rm -f "$step" && sync "${step%/*}"
+  done
+}
+
+restart_services() {
+  services=$(lines services)
+  [ -z "$services" ] || systemctl daemon-reload
+  printf '%s\n' "$services" | while read -r unit; do
+    [ -n "$unit" ] || continue
+    systemctl reset-failed -- "$unit"
+    timeout 300 systemctl restart -- "$unit" </dev/null
+  done
+  lines watched | while read -r unit; do
+    systemctl is-active --quiet -- "$unit" || { systemctl reset-failed -- "$unit"; systemctl start --no-block -- "$unit"; }
+  done
+}
+
+finish() {
+  for change in $changes; do
+    put "$change/why" "$why" && mv -f "$change/armed" "$change/reverted" && sync "$change" || exit 1
+  done
+  rm -f trial rebooted reverting && sync . || exit 1
+  rm -f $units/*.target.wants/nodewright-revert.timer $units/nodewright-revert.timer $units/nodewright-revert.service
+  systemctl stop --no-block nodewright-revert.timer
+  exit 0
+}
+
+[ -w /etc ] || LIBMOUNT_FSTAB=/dev/null mount -o remount,rw /
+exec 8<$units 9</ # the lock of these files, and that of the agents
+flock 8 && cd /etc/nodewright-revert || exit 1
+read -r boot </proc/sys/kernel/random/boot_id
+read -r now _ </proc/uptime
+now=${now%.*}
+system=$(systemctl is-system-running)
+changes=$(armed) why='' busy='' waits='' stopping='' reboots=''
+[ -n "$changes" ] || finish
+flock -n 9 || busy=yes
+! is_shutting_down || stopping=yes
+
+for change in $changes; do has_time "$change" || why=expired; done
+! trial_failed || why=trial
+if [ -e reverting ]; then
+  read -r why <reverting
+else
+  [ -n "$why" ] && put reverting "$why" || exit 0
+fi
+# An agent at work ends first, and file systems get some time to be mounted.
+[ -z "$waits$stopping" ] || exit 0
+[ "$system" != initializing ] || [ "$now" -gt 120 ] || exit 0
+
+keep_journal
+if [ -e rebooted ] && read -r from <rebooted && [ "$from" != "$boot" ]; then
+  run_steps
+  finish
+fi
+# A failed trial has already booted the earlier arguments.
+if [ -e rebooted ] || [ "$system" = maintenance ] || [ "$system" = initializing ] ||
+  { any reboot && { [ "$why" != trial ] || any more; }; }; then
+  reboots=yes
+fi
+run_steps
+if [ -n "$reboots" ]; then
+  put rebooted "$boot" && exec systemctl reboot
+  exit 1
+fi
+restart_services 8<&- 9<&-
+finish
