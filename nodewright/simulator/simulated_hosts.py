@@ -71,6 +71,9 @@ class SimulatedHosts:
         self._deferred: dict[Place, set[float]] = {}
         self._scheduled: set[tuple[Place, float]] = set()
         self._found: set[Place] = set()
+        self._repaired: set[Place] = set()
+        self._confirmed_by = 0.0
+        """By then, an inspection has confirmed the repairs that have ended."""
         self.memory = HostMemory()
         self.found_at = 0.0
         """When an inspection last found new drift."""
@@ -122,6 +125,7 @@ class SimulatedHosts:
                 return Outcome(kind=Kind.FAIL, exit_code=NEEDS_INTERRUPT, message="the node needs the interrupt")
             self._drifts[place] -= past
             self._found.discard(place)
+            self._repaired.add(place)
         self.memory.write(place, package.host)
         return None
 
@@ -150,7 +154,12 @@ class SimulatedHosts:
         return min(times, default=None)
 
     def is_pending(self) -> bool:
-        """Whether a drift is still to be found, or its repair waits for something."""
+        """Whether a drift is still to be found, or its repair waits for something or for its confirmation."""
+        ended = {each for each in self._repaired if self._outcomes[each[0], each[2]].status is Status.COMPLETE}
+        if ended:
+            self._repaired, self._confirmed_by = self._repaired - ended, self._now() + 2 * _RECORDED_SECONDS
+        if self._now() < self._confirmed_by:
+            return True
         if self.next_drift() is not None or (self._found and self._now() < self.found_at + _RECORDED_SECONDS):
             return True
         return any(self._outcomes[cr, node].reason is not None for cr, _, node in self._found)

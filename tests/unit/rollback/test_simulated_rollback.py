@@ -39,3 +39,13 @@ def test_an_uninstall_costs_one_more_and_the_revert_none(tmp_path):
     """RBK-6."""
     code, _, reboots = played(tmp_path, 3, "--then", f"{tmp_path}/good.yaml@50m", uninstall=True)
     assert (code, reboots) == (0, 3)
+
+
+def test_a_repaired_drift_is_not_listed_at_the_end(tmp_path):
+    """INS-10."""
+    watched = "version: 1.0.0, driftDetection: {interval: 10m, mode: Repair}"
+    (tmp_path / "it.yaml").write_text(MANIFEST.replace("version: %s", watched) % (1, False))
+    done = simulate(f"{tmp_path}/it.yaml", "--nodes", "1", "-o", "json", "--fail", ":drift=600")
+    (cr,) = json.loads(done.stdout)["nodewrights"]
+    applies = next(each["succeeded"] for each in cr["stages"] if each["stage"] == "apply")
+    assert (done.returncode, applies, "Drifted" in str(cr["conditions"])) == (0, 2, False)
