@@ -1,8 +1,15 @@
-# The agent's image: Python and one package that needs nothing else. Build, at the top of the checkout:
+# The agent's image: Python, the agent, and two libraries for the keys of YAML and TOML files. Build, at the top of the checkout:
 # docker build -f deploy/agent/Dockerfile -t nodewright-agent .
-# Any base does that has python3 from 3.9 on and a shell, which runs steps with "on_host": false and an interrupt's last container.
+# Any base does that has python3 from 3.9 on with venv, and a shell, which runs steps with "on_host": false and an interrupt's last container.
 ARG PYTHON_IMAGE=python:3.13-alpine
+# For a base without venv or an index, replace this stage: --build-context libraries=DIR, with the libraries in DIR/libraries.
+FROM ${PYTHON_IMAGE} AS libraries
+COPY requirements/agent.txt /tmp/
+RUN python3 -m venv /build \
+    && /build/bin/python -m pip install --no-cache-dir --no-compile --no-deps --require-hashes --target /libraries -r /tmp/agent.txt
+
 FROM ${PYTHON_IMAGE}
+COPY --from=libraries /libraries/ /opt/nodewright-agent/
 COPY nodewright/__init__.py /opt/nodewright-agent/nodewright/
 COPY nodewright/agent/ /opt/nodewright-agent/nodewright/agent/
 COPY deploy/agent/nodewright-agent /usr/local/bin/

@@ -22,12 +22,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from nodewright.agent import durable, process
+from nodewright.agent import cri, durable, process, programs
 from nodewright.agent.arguments import Interrupt
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
-from nodewright.agent.settings import RESTORED_UNITS
+from nodewright.agent.settings import HOST_SERVICES, RESTORED_UNITS
 from nodewright.agent.shutdown import Shutdown
 from nodewright.agent.systemd import Systemd
 from nodewright.agent.tracing import Tracer
@@ -86,6 +86,7 @@ class InterruptRun:
         self._tracer = tracer
         self._shutdown = shutdown
         self._systemd = Systemd(host.root, self._environment, output)
+        self._restarted: set[str] = set()
 
     def run(self) -> bool:
         """Run the interrupt's unfinished commands. Return True if all its commands have now succeeded."""
@@ -118,6 +119,8 @@ class InterruptRun:
     def _succeeds(self, name: str, command: tuple[str, ...]) -> bool:
         if self._interrupt.type == "node_restart":
             return self._restart_node(name, command)
+        if command[:2] == _RESTART and command[-1] in self._environment.get(HOST_SERVICES, "").split():
+            return self._restart_node_service(name, command[-1])
         if command[:2] == _RESTART:
             return self._restart_service(name, command)
         if command[0] == "service":
@@ -137,7 +140,16 @@ class InterruptRun:
         instead = (*_RESTART, "systemd-sysctl")
         return self._finish(name, instead, self._execute(name, instead))
 
-    def _restart_service(self, name: str, command: Sequence[str]) -> bool:
+    def _restart_node_service(self, name: str, service: str) -> bool:
+        """Restart the unit that runs the kubelet or containerd. A CRI that answered must answer again (CFG-3)."""
+        unit = programs.unit_of(self._host, service)
+        if unit in self._restarted:
+            self._output.say(f"{name}: {service} was restarted with {unit}")
+            return self._finish(name, (), 0)
+        self._restarted.add(unit)
+        return self._restart_service(name, (*_RESTART, unit), cri.serving(self._host))
+
+    def _restart_service(self, name: str, command: Sequence[str], sockets: Sequence[Path] = ()) -> bool:
         pending, service = self._markers / f"{name}.pending", command[-1]
         if service in self._environment.get(RESTORED_UNITS, "").split() and self._systemd.is_stopped(service):
             self._output.say(f"{name}: {service} is not restarted, because the uninstall stopped or removed it")
@@ -154,6 +166,9 @@ class InterruptRun:
             durable.remove(pending)
             raise
         if code == 0 and (code := self._systemd.stays_up(service)) != 0:
+            succeeded = False
+        elif code == 0 and not all(map(cri.returns, sockets)):
+            self._output.warn(f"{name}: {service} runs, but its CRI does not answer; see `journalctl -u {service}`")
             succeeded = False
         else:
             succeeded = self._finish(name, command, code)

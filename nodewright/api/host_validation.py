@@ -7,8 +7,11 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from nodewright.agent.declared import files, ledger, sysctls, sysfs, units
+from nodewright.agent.formats import data
 from nodewright.api.host import (
+    FORMAT_PATTERN,
     MODE_PATTERN,
+    ConfigFile,
     ContentSource,
     Dropin,
     File,
@@ -22,6 +25,7 @@ from nodewright.api.host import (
     Unit,
     UnitState,
 )
+from nodewright.api.host_keys import kubelet_faults, restarts_the_kubelet, value_faults
 from nodewright.api.keys import is_dns_subdomain
 from nodewright.api.nodewright import InterruptType, Package
 from nodewright.api.shape import Fault, child, entry
@@ -34,6 +38,7 @@ _LONGEST_PATH: Final = 4096
 _LONGEST_ARGUMENTS: Final = 1024
 _MOST_COMPARED: Final = 256
 """The search for conflicts compares lines and sysfs paths in pairs."""
+_MOST_KEYS: Final = 512
 _MOST_BYTES: Final = 1024 * 1024
 
 
@@ -51,6 +56,9 @@ def host_package_faults(package: Package, host: Host, path: str) -> Iterator[Fau
     if host.kernel_arguments and (package.interrupt is None or package.interrupt.type is not InterruptType.REBOOT):
         message = "take effect only with a reboot; add interrupt: {type: reboot} to the package"
         yield Fault(child(path, "host", "kernelArguments"), None, message, reads=(child(path, "interrupt"),))
+    if host.kubelet and not restarts_the_kubelet(package.interrupt):
+        message = "takes effect only when the kubelet restarts; add interrupt: {type: service, services: [kubelet]}"
+        yield Fault(child(path, "host", "kubelet"), None, message, reads=(child(path, "interrupt"),))
     yield from host_faults(host, child(path, "host"))
 
 
@@ -61,6 +69,15 @@ def host_faults(host: Host, path: str) -> Iterator[Fault]:
     yield from _nested(host.files, child(path, "files"))
     for index, line in enumerate(host.lines):
         yield from _line(line, child(path, "lines", index))
+    for index, file in enumerate(host.config_files):
+        yield from _config_file(file, child(path, "configFiles", index))
+    yield from kubelet_faults(host.kubelet, child(path, "kubelet"))
+    for name, count in (
+        ("configFiles", sum(len(each.remove) + len(list(data.leaves(each.set))) for each in host.config_files)),
+        ("kubelet", len(list(data.leaves(host.kubelet)))),
+    ):
+        if count > _MOST_KEYS:
+            yield Fault(child(path, name), None, f"has more than {_MOST_KEYS} keys; use whole files")
     yield from _list(
         host.kernel_modules, child(path, "kernelModules"), _module, same=lambda name: name.replace("-", "_")
     )
@@ -131,9 +148,11 @@ def _file(file: File, path: str) -> Iterator[Fault]:
     yield from _file_path(file.path, child(path, "path"))
     if file.state is Presence.ABSENT:
         yield from _unused(path, file.state, content=file.content, contentFrom=file.content_from)
+        yield from _unused(path, file.state, validate=file.validate_with or None)
     elif (file.content is None) == (file.content_from is None):
         message = 'needs exactly one of content and contentFrom; for an empty file, write content: ""'
         yield Fault(path, None, message, reads=(path,))
+    yield from _command(file.validate_with, child(path, "validate"))
     if file.content_from is not None:
         yield from _source(file.content_from, child(path, "contentFrom"))
     if file.mode is not None:
@@ -169,12 +188,43 @@ def _line(line: Line, path: str) -> Iterator[Fault]:
     if not line.line and (line.state is Presence.PRESENT or line.match is None):
         yield Fault(child(path, "line"), None, "is required", reads=(path,))
     yield from _one_line(line.line or "", child(path, "line"))
-    yield from _one_line(line.match or "", child(path, "match"))
+    yield from _expression(line.match or "", child(path, "match"))
+    yield from _expression(line.before or "", child(path, "before"))
+    if line.state is Presence.ABSENT:
+        yield from _unused(path, line.state, before=line.before)
+    yield from _command(line.validate_with, child(path, "validate"))
+
+
+def _expression(text: str, path: str) -> Iterator[Fault]:
+    yield from _one_line(text, path)
     try:
         with warnings.catch_warnings(action="error"):  # such as for [[:space:]], which Python would misread
-            re.compile(line.match or "")
+            re.compile(text)
     except (re.error, Warning, RecursionError, OverflowError) as error:
-        yield Fault(child(path, "match"), line.match, f"is not a regular expression in Python's syntax: {error}")
+        yield Fault(path, text, f"is not a regular expression in Python's syntax: {error}")
+
+
+def _config_file(file: ConfigFile, path: str) -> Iterator[Fault]:
+    yield from _file_path(file.path, child(path, "path"))
+    if file.format is not None:
+        yield from _form(file.format, child(path, "format"), FORMAT_PATTERN, "JSON, YAML or TOML")
+    if not file.set and not file.remove:
+        yield Fault(path, None, "changes nothing; add set or remove", reads=(path,))
+    yield from value_faults(file.set, child(path, "set"))
+    for index, names in enumerate(file.remove):
+        if not names:
+            where = child(path, "remove", index)
+            yield Fault(where, None, "is empty; list the names that lead to the key", reads=(where,))
+    yield from _command(file.validate_with, child(path, "validate"))
+
+
+def _command(command: Sequence[str], path: str) -> Iterator[Fault]:
+    if command:
+        what = 'one program; list each argument on its own, as in [sshd, -t, -f, "{path}"]'
+        yield from _form(command[0], child(path, 0), r"\S+", what)
+    for index, argument in enumerate(command[1:], 1):
+        if "\0" in argument:
+            yield Fault(child(path, index), argument, "contains a null character, which no argument can have")
 
 
 def _module(module: KernelModule, path: str) -> Iterator[Fault]:

@@ -242,7 +242,7 @@ def _without_nulls(document: object) -> Any:
     if isinstance(document, dict):
         return {
             name: value
-            if name == "matchLabels" or (name in ("sysctls", "sysfs") and not _is_package(value))
+            if name == "matchLabels" or (name in ("sysctls", "sysfs", "kubelet", "set") and not _is_package(value))
             else _without_nulls(value)
             for name, value in document.items()
             if value is not None

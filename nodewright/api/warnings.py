@@ -173,9 +173,11 @@ def _package_warnings(package: Package, path: str, settings: WarningSettings) ->
     if package.host is None:
         yield from _secret_warnings(package, child(path, "configMap"))
     else:
+        from nodewright.api.host_edit_warnings import edit_warnings
         from nodewright.api.host_warnings import host_warnings
 
         yield from host_warnings(package.host, child(path, "host"), has_interrupt=package.interrupt is not None)
+        yield from edit_warnings(package.host, child(path, "host"))
 
 
 def _services_warnings(interrupt: Interrupt | None, path: str) -> Iterator[Fault]:

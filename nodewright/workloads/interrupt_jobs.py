@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from nodewright.agent.settings import HOST_SERVICES
 from nodewright.api import keys
 from nodewright.api.nodewright import Interrupt, InterruptType, Package
 from nodewright.model.node_state import Entry, Stage
@@ -93,6 +94,8 @@ def interrupt_job(
         from nodewright.workloads.host_packages import restored_units
 
         env.append(restored_units(hosts, interrupt.services))
+    if services := _host_services(cr, package, interrupt):
+        env.append({"name": HOST_SERVICES, "value": " ".join(services)})
     boot_id = node.status.node_info.boot_id
     if interrupt.type is InterruptType.REBOOT:
         annotations[keys.BOOT_ID] = boot_id
@@ -143,6 +146,14 @@ def interrupt_job(
             "volumes": [HOST_VOLUME],
         },
     )
+
+
+def _host_services(cr: CR, package: Package, interrupt: Interrupt) -> list[str]:
+    """Return the services that stand for the unit which runs them (CFG-2). A host package may share the interrupt."""
+    packages = [package, *(cr.spec.packages.values() if cr.spec else ())]
+    if all(each.host is None for each in packages):
+        return []
+    return [each for each in interrupt.services if each.removesuffix(".service") in ("kubelet", "containerd")]
 
 
 def _containers(interrupt: Interrupt) -> dict[str, Interrupt]:

@@ -93,7 +93,8 @@ class Images(Registry):
     def agent(self) -> str:
         """The agent's image, by its Dockerfile."""
         dockerfile = f"--file={CHECKOUT / 'deploy/agent/Dockerfile'}"
-        return self._build("agent:test", CHECKOUT, dockerfile, f"--build-arg=PYTHON_IMAGE={_BASE}")
+        volumes = [f"--volume={path}:{path}:ro" for path in _PIP if path.exists()]
+        return self._build("agent:test", CHECKOUT, dockerfile, f"--build-arg=PYTHON_IMAGE={_BASE}", *volumes)
 
     @cached_property
     def pause_image(self) -> str:

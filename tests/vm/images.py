@@ -1,10 +1,14 @@
 """The guest's registry and images. Each run has its own, because the agent's image comes from the checkout."""
 
 import json
+import shutil
 import tempfile
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
+
+import tomlkit
+import yaml
 
 from controller_runtime.testing.control_plane import Keeper
 from tests.kubelets.images import CHECKOUT, Registry
@@ -19,7 +23,11 @@ class Images(Registry):
         for base in ("python", "busybox"):
             self._import(built / f"{base}.tar", f"localhost/{base}")
         dockerfile = f"--file={CHECKOUT / 'deploy/agent/Dockerfile'}"
-        self._agent = self._build("agent:test", CHECKOUT, dockerfile, "--build-arg=PYTHON_IMAGE=localhost/python")
+        base, libraries = "--build-arg=PYTHON_IMAGE=localhost/python", f"--build-context=libraries={folder / 'context'}"
+        for each in (tomlkit, yaml):  # the build has no package index; these are the locked versions
+            source = Path(each.__file__).parent
+            shutil.copytree(source, folder / "context/libraries" / source.name, ignore=shutil.ignore_patterns("*.pyc"))
+        self._agent = self._build("agent:test", CHECKOUT, dockerfile, base, libraries)
 
     def agent(self) -> str:
         return self._agent

@@ -1,5 +1,5 @@
 # Lets the kubelet pull images in parallel. Drains each node and restarts the kubelet.
-# The path is kubeadm's; use the file that your kubelet's --config names.
+# The agent finds the kubelet's configuration. It changes nothing if one of the kubelet's flags overrides the field.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:
@@ -16,7 +16,5 @@ spec:
       uninstall: {enabled: true}
       interrupt: {type: service, services: [kubelet]}
       host:
-        lines:
-          - path: /var/lib/kubelet/config.yaml
-            match: "^serializeImagePulls:"
-            line: "serializeImagePulls: false"
+        kubelet:
+          serializeImagePulls: false

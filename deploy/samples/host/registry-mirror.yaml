@@ -1,5 +1,6 @@
 # Pulls the images of registry.example.com through a mirror. Replace both names.
-# containerd reads the file for each pull, if its registry config_path includes /etc/containerd/certs.d.
+# containerd reads the file for each pull, if its config_path is /etc/containerd/certs.d. Where it is not,
+# the package fails before it writes anything, and names the setting to change.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:

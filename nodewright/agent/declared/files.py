@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from nodewright.agent.declared import entries
+from nodewright.agent.declared import entries, validators
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.machine import Machine
@@ -31,6 +31,7 @@ def items(declared: Sequence[Mapping[str, Any]]) -> Iterator[Item]:
             mode=each.get("mode", "0600" if source.startswith(SECRET) else ""),
             owner=each.get("owner", ""),
             group=each.get("group", ""),
+            validate=each.get("validate"),
         )
 
 
@@ -69,10 +70,15 @@ class File(Item):
     refresh: str = field(default="", compare=False)
     for_boot: bool = field(default=False, compare=False)
     """Whether the file only repeats at boot what another item makes live."""
+    validate: list[str] | None = field(default=None, compare=False)
 
     @property
     def key(self) -> str:
         return f"{File.TYPE} {self.target}"
+
+    @property
+    def validator(self) -> Sequence[str]:
+        return self.validate or ()
 
     def provides(self, where: str) -> bool:
         return where in self.target
@@ -106,7 +112,15 @@ class File(Item):
         return None if change is None else self._difference(*change)
 
     def apply(self, machine: Machine, record: Record) -> None:
+        self.run_validator(machine)
         self._replace(machine, record, self._wanted(machine, record, entries.read(machine, self.target)))
+
+    def run_validator(self, machine: Machine) -> None:
+        """Raise AgentError if `validate` rejects a new content (CFG-3)."""
+        current = entries.read(machine, self.target)
+        wanted = self._wanted(machine, machine.record(self), current)
+        if wanted.content != current.content:
+            validators.run(machine, self.validator, self.target, wanted)
 
     def restore(self, machine: Machine, record: Record) -> None:
         self._replace(machine, record, entries.saved(machine, self.key, record.original))

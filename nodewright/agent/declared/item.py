@@ -59,6 +59,11 @@ class Item(Stored, ABC):
         """Only items with the same scope can conflict."""
         return self.key
 
+    @property
+    def validator(self) -> Sequence[str]:
+        """The command in the item's `validate`, if it has one (CFG-3)."""
+        return ()
+
     def conflicts(self, other: Item) -> bool:
         """Whether a host cannot have both items. They have the same scope."""
         return self != other

@@ -6,12 +6,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Callable, Final
 
 from nodewright.agent.declared import (
+    config_files,
     containerd,
     files,
     kernel_arguments,
     kernel_modules,
+    kubelet,
     lines,
     os_packages,
+    rewrites,
     scripts,
     sysctls,
     sysfs,
@@ -24,6 +27,8 @@ KINDS: Final[Mapping[str, Callable[[Any], Iterable[Item]]]] = {
     "osPackages": os_packages.items,
     "files": files.items,
     "lines": lines.items,
+    "configFiles": config_files.items,
+    kubelet.KIND: kubelet.items,
     "kernelModules": kernel_modules.items,
     "sysctls": sysctls.items,
     "sysfs": sysfs.items,
@@ -38,6 +43,11 @@ _STORED: Final[tuple[type[Item], ...]] = (
     files.File,
     lines.Layout,
     lines.Line,
+    config_files.Document,
+    config_files.Key,
+    kubelet.Field,
+    kubelet.Thresholds,
+    rewrites.Copies,
     kernel_modules.Module,
     kernel_modules.Parameter,
     sysctls.Sysctl,
@@ -49,6 +59,7 @@ _STORED: Final[tuple[type[Item], ...]] = (
     units.Activity,
     scripts.Script,
     containerd.Configuration,
+    containerd.Mirror,
 )
 TYPES: Final = {each.TYPE: each for each in _STORED}
 """The classes of items, by their names in the ledger."""
@@ -57,7 +68,7 @@ TYPES: Final = {each.TYPE: each for each in _STORED}
 def items_of(declaration: Mapping[str, Any]) -> list[Item]:
     """Return the items of a valid declaration, in their order of application."""
     found = [item for kind, items in KINDS.items() if kind in declaration for item in items(declaration[kind])]
-    return [*found, *containerd.checks(found)]
+    return [*containerd.with_boot_steps(found), *containerd.checks(found)]
 
 
 def sources_of(declaration: Mapping[str, Any]) -> list[str]:

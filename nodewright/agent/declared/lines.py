@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from nodewright.agent.declared import entries
+from nodewright.agent.declared import edits, entries
+from nodewright.agent.declared.edits import Edit, InFile
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import File, is_replaced, normalized
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest
@@ -20,29 +21,12 @@ def items(declared: Sequence[Mapping[str, Any]]) -> Iterator[Item]:
     for each in declared:
         label, path = f"lines[{each['path']}]", normalized(each["path"])
         yield Layout(label, path)
-        yield Line(label, path, each.get("line"), each.get("match"), present=each.get("state") != "Absent")
+        options = {name: each[name] for name in ("before", "all", "validate") if name in each}
+        yield Line(label, path, each.get("line"), each.get("match"), each.get("state") != "Absent", **options)
 
 
 @dataclass(frozen=True)
-class _InFile(Item):
-    LIVE = False
-
-    @property
-    def scope(self) -> str:
-        return f"{File.TYPE} {self.target}"
-
-    def conflicts(self, other: Item) -> bool:
-        return isinstance(other, File)
-
-    def on(self, machine: Machine) -> Item:
-        return replace(self, target=machine.name(machine.path(self.target)))
-
-    def tidy(self, machine: Machine) -> None:
-        entries.tidy(machine, self.target)
-
-
-@dataclass(frozen=True)
-class Layout(_InFile):
+class Layout(InFile):
     """Restores a file's exact order of lines and its last newline, once all its edited lines are back."""
 
     TYPE = "layout"
@@ -64,14 +48,14 @@ class Layout(_InFile):
             and current.content != original.content
             and sorted(_lines(current)) == sorted(_lines(original))
         ):
-            entries.write(machine, self.target, replace(current, content=original.content))
+            edits.write(machine, self.target, replace(current, content=original.content))
 
     def removal(self, record: Record) -> Difference | None:
         return None
 
 
 @dataclass(frozen=True)
-class Line(_InFile):
+class Line(Edit):
     """A line that a file has or lacks. The host's own lines are never shown, because they may be secret."""
 
     TYPE = "line"
@@ -81,10 +65,18 @@ class Line(_InFile):
     present: bool
     on_host: bool = field(default=False, compare=False)
     """Whether any `match` may be evaluated. In the operator, a slow expression would hold up every rollout."""
+    before: str | None = None
+    all: bool = False
+    validate: list[str] | None = field(default=None, compare=False)
 
     @property
     def key(self) -> str:
-        return f"{self.TYPE} {self.target} {digest([self.line, self.match, self.present])}"
+        place = [] if self.before is None else [self.before]  # a line that is given another place moves there
+        return f"{self.TYPE} {self.target} {digest([self.line, self.match, self.present, *place])}"
+
+    @property
+    def validator(self) -> Sequence[str]:
+        return self.validate or ()
 
     def conflicts(self, other: Item) -> bool:
         if not isinstance(other, Line) or self == other:
@@ -96,10 +88,7 @@ class Line(_InFile):
         return any(item._selects(line) for item, line in pairs if self.on_host or _is_quick(item.match, line))
 
     def on(self, machine: Machine) -> Item:
-        return _InFile.on(replace(self, on_host=True), machine)
-
-    def provides(self, where: str) -> bool:
-        return where in self.target
+        return InFile.on(replace(self, on_host=True), machine)
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         if is_replaced(self.target, leaving):
@@ -123,17 +112,24 @@ class Line(_InFile):
         before = "a matching line" if self._hits(lines) else "no such line"
         return Difference(self.label, before, str(self.line) if self.present else "absent", needs_interrupt=True)
 
+    def edited(self, machine: Machine, content: bytes) -> bytes:
+        return _joined(self._edited(_lines(Entry(content))), content)
+
+    def reverted(self, content: bytes, original: Any) -> bytes:
+        return _joined(self._reverted(_lines(Entry(content)), original), content)
+
     def apply(self, machine: Machine, record: Record) -> None:
         entry = self._file(machine)
-        self._write(machine, record, entry, self._edited(_lines(entry)))
+        machine.drafts[self.target] = self._next(machine, record, entry, self.edited(machine, entry.content or b""))
 
     def restore(self, machine: Machine, record: Record) -> None:
         entry = entries.read(machine, self.target)
         if entry.content is not None:
-            self._write(machine, record, entry, self._reverted(_lines(entry), record.original))
+            content = self.reverted(entry.content, record.original)
+            edits.write(machine, self.target, self._next(machine, record, entry, content))
 
     def _file(self, machine: Machine) -> Entry:
-        entry = entries.read(machine, self.target)
+        entry = self.file(machine)
         if entry.content is None and self.present:
             raise NotYetError("the file does not exist; to create a file, list it under files", self.target)
         return entry
@@ -149,18 +145,28 @@ class Line(_InFile):
 
     def _hits(self, lines: list[str]) -> list[int]:
         found = [at for at, line in enumerate(lines) if self._matches(line)]
-        if len(found) > 1:
+        if len(found) > 1 and not self.all:
             numbers = ", ".join(str(at + 1) for at in found[:5])
-            raise AgentError(f"{self.match} matches {len(found)} lines ({numbers}); make match more specific")
-        return (found or self._copies(lines)) if self.present else sorted({*found, *self._copies(lines)})
+            advice = "make match more specific, or set all: true to change each of them"
+            raise AgentError(f"{self.match} matches {len(found)} lines ({numbers}); {advice}")
+        if self.present and not self.all:
+            return found or self._copies(lines)
+        return sorted({*found, *self._copies(lines)})
 
     def _edited(self, lines: list[str]) -> list[str]:
-        hits = self._hits(lines)
+        hits = set(self._hits(lines))
         if not self.present:
             return [line for at, line in enumerate(lines) if at not in hits]
-        at = hits[0] if hits else len(lines)
-        ending = "\r" if lines and lines[at if hits else 0].endswith("\r") else ""
-        return [*lines[:at], f"{self.line}{ending}", *lines[at + 1 :]]
+        if hits:
+            hits = hits if self.all else {min(hits)}
+            return [self._like(line) if at in hits else line for at, line in enumerate(lines)]
+        places = (at for at, line in enumerate(lines) if re.search(self.before or "(?!)", line.removesuffix("\r")))
+        at = next(places, len(lines))
+        return [*lines[:at], self._like(lines[0] if lines else ""), *lines[at:]]
+
+    def _like(self, other: str) -> str:
+        """Return the line with the ending of another."""
+        return f"{self.line}\r" if other.endswith("\r") else str(self.line)
 
     def _reverted(self, lines: list[str], original: Mapping[str, Any]) -> list[str]:
         old, result = original["old"], list(lines)
@@ -170,6 +176,8 @@ class Line(_InFile):
                 result.insert(at, each["line"])
             return result
         ours = self._copies(lines)
+        if self.all and len(old) > 1:
+            return _put_back(lines, ours, old) if len(ours) > original["copies"] else result
         if len(ours) <= original["copies"]:  # already restored, or changed by others
             ours = [at for at, line in enumerate(lines) if self._matches(line)]
         if ours:
@@ -177,14 +185,29 @@ class Line(_InFile):
             result[at : at + 1] = [each["line"] for each in old]
         return result
 
-    def _write(self, machine: Machine, record: Record, entry: Entry, lines: list[str]) -> None:
-        if lines == _lines(entry):
-            return
+    def _next(self, machine: Machine, record: Record, entry: Entry, content: bytes) -> Entry:
+        """Return the file with the new content, and keep the lines of others that it would lose (HST-4)."""
         known = {self.line, f"{self.line}\r", *(each["line"] for each in record.original["old"])}
-        if set(_lines(entry)) - set(lines) - known:
+        if set(_lines(entry)) - set(_lines(Entry(content))) - known:
             entries.back_up(machine, self.target, entry)
-        content = "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
-        entries.write(machine, self.target, replace(entry, content=content))
+        return replace(entry, content=content)
+
+
+def _put_back(lines: list[str], places: list[int], old: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the lines with the old ones in the places. If others added or removed a place, each takes the nearest."""
+    result, free = list(lines), list(places)
+    for each in old[: len(places)]:
+        at = free[0] if len(places) == len(old) else min(free, key=lambda place: abs(place - each["index"]))
+        free.remove(at)
+        result[at] = each["line"]
+    return result
+
+
+def _joined(lines: list[str], content: bytes) -> bytes:
+    """Return the content with these lines. If it has them already, even its last line break stays as it is."""
+    if lines == _lines(Entry(content)):
+        return content
+    return "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
 
 
 def _is_quick(match: str | None, line: str | None) -> bool:

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO, Callable, Final
+from typing import Any, BinaryIO, Callable, Final
 
 from nodewright.agent import disks, mounts, process
 from nodewright.agent.declared.ledger import Ledger
@@ -75,6 +75,10 @@ class Machine:
     """Called before an item is applied or restored (RVT-2)."""
     before_write: Callable[[str], None] = lambda _path: None
     """Called before a file or link is replaced or removed (RVT-2)."""
+    drafts: dict[str, Any] = field(default_factory=dict)
+    """The entries of edited files that are not written yet, by path. See `edits`."""
+    facts: dict[object, Any] = field(default_factory=dict)
+    """What has been found out for the current package, such as where the kubelet's configuration is."""
 
     def record(self, item: Stored) -> Record:
         """Return the item's record, or a new one that is not in the ledger."""

@@ -6,12 +6,15 @@ import contextlib
 import errno
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Callable
 
 from nodewright.agent import mounts
-from nodewright.agent.declared import reboot_required
+from nodewright.agent.declared import containerd_guard, edits, reboot_required, validators
+from nodewright.agent.declared.files import File, is_replaced
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest, item_of
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
@@ -68,9 +71,11 @@ class HostPackage:
 
     def compare(self) -> Comparison:
         """Return what `apply` would change. Writes nothing. Raises AgentError if `apply` would reject the host."""
+        self.machine.facts.clear()
         result, items = Comparison(), self._items()
         leaving = self._leaving(items)
         self._check(items, leaving)
+        self._check_edits(items, leaving, validates=False)
         for record in filter(self._is_restored, leaving):
             if not self._stays(record, result) and (removal := item_of(record).removal(record)):
                 result.differences.append(removal)
@@ -90,22 +95,25 @@ class HostPackage:
 
     def apply(self) -> Comparison:
         """Restore the items that the declaration no longer has, then apply those that differ."""
+        self.machine.facts.clear()
         result, items, ledger = Comparison(), self._items(), self.machine.ledger
         leaving = self._leaving(items)
         self._check(items, leaving)
+        self._check_edits(items, leaving, validates=True)
         for record in ledger.records.values():
             with contextlib.suppress(AgentError, OSError):  # it may be another package's (CFG-5)
                 item_of(record).tidy(self.machine)
-        for record in leaving:
-            self._release(record, result)
-        items = self._items()  # a restored link can lead elsewhere
-        for record in self._leaving(items):
-            self._release(record, result)
-        ledger.declarations[self.owner] = digest(self.declaration)
-        for position, item in enumerate(items):
-            if self.owner in (owners := self.machine.record(item).owners):
-                owners[self.owner] = position
-        self._converge_all(items, result)
+        with containerd_guard.guarded(self.machine, [*items, *map(item_of, leaving)], self._give_up):
+            for record in leaving:
+                self._release(record, result)
+            items = self._items()  # a restored link can lead elsewhere
+            for record in self._leaving(items):
+                self._release(record, result)
+            ledger.declarations[self.owner] = digest(self.declaration)
+            for position, item in enumerate(items):
+                if self.owner in (owners := self.machine.record(item).owners):
+                    owners[self.owner] = position
+            self._converge_all(items, result)
         self.machine.refresh()
         ledger.close()
         result.warnings += self.machine.notices
@@ -196,6 +204,45 @@ class HostPackage:
                     ) and not any(not each.skipped(self.machine) and self._preview(each) for each in earlier):
                         raise
 
+    def _check_edits(self, items: Sequence[Item], leaving: Sequence[Record], *, validates: bool) -> None:
+        """Check the content that each file will have, before the first write (CFG-3)."""
+        machine, restored = self.machine, [each for each in leaving if self._is_restored(each)]
+        originals = {each.item.key: each.original for each in restored}
+        wanted = [item for item in items if not (item.skipped(machine) or self.leaves(item.label))]
+        for target, own in edits.by_file([*map(item_of, restored), *wanted]).items():
+            with self._naming(own[0]):
+                draft = current = own[-1].file(machine)
+            if current.content is None or is_replaced(target, restored):
+                continue  # it is checked when it is written
+            blamed = own[-1]
+            for item in own:
+                with self._naming(item):
+                    before = draft.content or b""
+                    after = (
+                        item.reverted(before, originals[item.key])
+                        if item.key in originals
+                        else item.edited(machine, before)
+                    )
+                    draft, blamed = replace(draft, content=after), blamed if after == before else item
+            if draft != current:
+                with self._naming(blamed):
+                    edits.check(machine, target, draft, own)
+                kept = [item for item in own if item.key not in originals]
+                if validates and kept:
+                    self._validate(wanted, kept[-1], partial(edits.validate, machine, target, draft, kept))
+        for file in (each for each in wanted if validates and each.validator and isinstance(each, File)):
+            self._validate(wanted, file, partial(file.run_validator, machine))
+
+    def _validate(self, items: Sequence[Item], item: Item, run: Callable[[], None]) -> None:
+        """Run `validate` early. If it fails but an earlier item may provide what it needs, it runs again in turn."""
+        try:
+            with self._naming(item):
+                run()
+        except AgentError:
+            earlier = (each for each in takewhile(lambda each: each is not item, items) if each.target != item.target)
+            if not any(map(self._preview, earlier)):
+                raise
+
     def _preview(self, item: Item) -> Difference | None:
         """Compare an item that has passed `_check`, although earlier items are not applied yet."""
         with self._naming(item):
@@ -236,10 +283,15 @@ class HostPackage:
         """Apply the items. If earlier ones did not provide what one lacks, restore those that are new (HST-5)."""
         ledger = self.machine.ledger
         new = [item.key for item in items if item.key not in ledger.records]
+        files = edits.by_file(items)
         for position, item in enumerate(items):
             try:
                 self._converge(item, position, result)
+                if item is files.get(item.target, [None])[-1]:
+                    with self._naming(item):
+                        edits.commit(self.machine, item.target, files[item.target])
             except AgentError as error:
+                self.machine.drafts.clear()
                 if isinstance(error.__cause__, NotYetError) and not isinstance(item, Script):
                     self._give_up([ledger.records[key] for key in reversed(new) if key in ledger.records])
                 raise
@@ -247,7 +299,7 @@ class HostPackage:
     def _give_up(self, records: Sequence[Record]) -> None:
         self.machine.wanted = ()
         try:
-            for record in records:
+            for record in (each for each in records if self.owner in each.owners):
                 self._release(record, Comparison())
             self.machine.refresh()
             self.machine.ledger.close()
@@ -279,6 +331,8 @@ class HostPackage:
     def _skips(self, item: Item, result: Comparison) -> bool:
         if reason := "it is only reported" if self.leaves(item.label) else item.skipped(self.machine):
             result.skipped[item.label] = reason
+        elif item.validator and not self.machine.live:
+            result.skipped.setdefault(item.label.partition("][")[0].removesuffix("]") + "]", validators.SKIPPED)
         return bool(reason)
 
     def _stays(self, record: Record, result: Comparison) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 
+from nodewright.agent import programs
 from nodewright.agent.declared import unit_files
 from nodewright.agent.declared.kinds import items_of
 from nodewright.agent.declared.os_packages import OsPackage
@@ -26,7 +27,7 @@ def problems(package: HostPackage, services: Sequence[str], *, is_applied: bool 
     if not machine.runs_systemd:
         return
     for service in services:
-        name = _full(service)
+        name = _full(programs.unit_of(machine.host, service))
         if not NAME.fullmatch(name) or unit_files.exists(machine, name):  # systemctl also takes patterns
             continue
         providers = (name, f"{name.partition('@')[0]}@{PurePosixPath(name).suffix}")

@@ -36,6 +36,7 @@ def test_all_recipes_apply_to_a_directory_without_starting_a_program(tree, monke
     monkeypatch.delattr(subprocess, "Popen")
     tree.put("/var/lib/kubelet/config.yaml", "kind: KubeletConfiguration\n")
     tree.put("/etc/default/grub")
+    tree.put("/etc/nvidia-container-runtime/config.toml", "disable-require = false\n")
     tree.put("/proc/sys/net/core/somaxconn", "4096\n")
     recipes, original = [yaml.safe_load(path.read_text()) for path in RECIPES.iterdir()], tree.snapshot()
     assert run("lint", RECIPES) == (0, "0 errors, 0 warnings\n")
@@ -132,8 +133,8 @@ def test_a_mistake_gets_one_error_that_names_its_cause(package, message):
         ("sysctls: {vm.overcommit_memory: 2}", 1),
         ("sysctls: {net/netfilter/nf_conntrack_max: 2}", 1),
         ("units: [{name: a.service, content: a}]", 0),
-        ("files: [{path: /etc/containerd/config.toml, content: a}]", 0),
-        ("lines: [{path: /var/lib/kubelet/config.yaml, line: a}]", 0),
+        ("files: [{path: /etc/containerd/config.toml, content: a = 1}]", 0),
+        ("lines: [{path: /var/lib/kubelet/kubeadm-flags.env, line: a}]", 0),
     ],
 )
 def test_a_setting_that_would_not_take_effect_gets_a_warning(declared, with_interrupt):

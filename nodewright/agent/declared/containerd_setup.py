@@ -1,0 +1,153 @@
+"""Reads the configuration of the host's containerd: from containerd itself, or in a machine image from its files."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from functools import cached_property
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from nodewright.agent import distributions, programs
+from nodewright.agent.declared import containerd_rules as rules
+from nodewright.agent.declared.machine import Machine, Result
+from nodewright.agent.formats import data, documents
+
+_OTHER_RUNTIMES: Final = ("/run/crio/crio.sock", "/run/cri-dockerd.sock")
+
+
+@dataclass
+class Setup:
+    """containerd's configuration at one moment."""
+
+    machine: Machine
+
+    @property
+    def can_ask(self) -> bool:
+        """Whether containerd can be asked."""
+        return self.machine.live and self.machine.has("containerd")
+
+    @cached_property
+    def path(self) -> str:
+        """The main file."""
+        process = programs.process_of(self.machine.host, "containerd") if self.machine.live else None
+        found = re.search(r"\0(?:-c|--config)[\0=](/[^\0]+)", "\0".join(["", *process.arguments]) if process else "")
+        return found[1] if found and not self.generated else distributions.CONTAINERD
+
+    @cached_property
+    def generated(self) -> str:
+        """The file of the containerd that the distribution runs by itself, or ""."""
+        return next((each for each in distributions.GENERATED_CONTAINERD if self.machine.path(each).is_file()), "")
+
+    @cached_property
+    def config(self) -> dict[str, Any]:
+        """The merged configuration. It is empty if it cannot be read."""
+        if self.can_ask:
+            return _parsed(self._dump.out) if self._dump.code == 0 else {}
+        found: dict[str, Any] = {}
+        for _, each in self._files:
+            found = data.merged(found, each)
+        return found
+
+    @property
+    def problem(self) -> str:
+        """Why containerd or its CRI would not start, or ""."""
+        if self.can_ask and self._dump.code != 0:
+            return str(self._dump.error())
+        for path, _ in self._files[1:] if self.can_ask else ():  # the dump ignores this, but the daemon exits
+            if not self.machine.path(path).is_file():
+                return f"containerd would not start: it imports {path}, which does not exist"
+        if not self.config or self.generated or any(self.machine.path(each).exists() for each in _OTHER_RUNTIMES):
+            return ""
+        found = "; ".join(rules.cri_problems(self.config, self._is_json if self.can_ask else None))
+        return found and f"containerd's CRI plugin would not start, so no pod could run: {found}"
+
+    @property
+    def has_hosts_path(self) -> bool:
+        """Whether `config_path` is set."""
+        return bool(rules.hosts_directories(self.config, has_default=lambda: False))
+
+    def ignored_key(self, path: str, names: Sequence[str], value: Any) -> str:
+        """Return why containerd ignores a key of a file in its directory, or ""."""
+        is_read = self._reads(path)
+        if not is_read and path != distributions.CONTAINERD and not PurePosixPath(path).parent.name.endswith(".d"):
+            return ""  # the file of a runtime or a snapshotter
+        if self.generated:
+            return f"this host's containerd reads {self.generated}, which is written at each start; edit its template"
+        if not self.can_ask or not self.config:
+            return ""
+        if not is_read:
+            return f"containerd does not read this file; add it to imports in {self.path}"
+        is_migrated = rules.version_of(_parsed(self.machine.text(path))) < rules.version_of(self.config)
+        is_known = is_migrated or names[0] != "plugins" or len(names) < 2 or self._has_plugin(names[1])
+        if is_known and rules.is_in_force(self.config, names, value, is_migrated=is_migrated):
+            return ""
+        return "containerd config dump lacks this value: this version has no such key, or another file overrides it"
+
+    def ignored_hosts(self, path: str) -> str:
+        """Return why no pull reads a `hosts.toml`, or "". Without containerd, only the files can tell."""
+        directory = str(PurePosixPath(path).parents[1])
+        if self.generated:
+            return f"this host's containerd takes its mirrors from {distributions.GENERATED_CONTAINERD[self.generated]}"
+        read = rules.hosts_directories(self.config, has_default=self._has_default_hosts)
+        if not self.config or self.machine.path(directory) in map(self.machine.path, read):
+            return ""
+        if rules.has_mirrors(self.config):
+            return f"containerd has its mirrors in {self.path}, so it has no config_path; add yours with configFiles"
+        plugin = rules.IMAGES if rules.version_of(_parsed(self.machine.text(self.path))) > 2 else rules.CRI
+        advice = f'set plugins."{plugin}".registry.config_path to it with configFiles, and restart containerd'
+        return f"containerd's config_path is not {directory}; {advice}" if read or self.can_ask else ""
+
+    @cached_property
+    def _dump(self) -> Result:
+        options = () if self.path == distributions.CONTAINERD else ("--config", self.path)
+        return self.machine.ask("containerd", *options, "config", "dump")
+
+    @cached_property
+    def _plugins(self) -> dict[str, Any]:
+        return dict(_parsed(self.machine.ask("containerd", "config", "default").out).get("plugins", {}))
+
+    def _has_plugin(self, name: str) -> bool:
+        """The dump repeats the settings of an unknown plugin."""
+        return not self._plugins or name in self._plugins
+
+    @cached_property
+    def _files(self) -> list[tuple[str, dict[str, Any]]]:
+        """The main file and those that it imports, with their content."""
+        paths, found = [self.path], []
+        for path in paths:
+            found.append((path, _parsed(self.machine.text(path))))
+            for pattern in _imports(path, found[-1][1]):
+                matches = self.machine.path(str(pattern.parent)).glob(pattern.name)
+                names = sorted(map(self.machine.name, matches)) if "*" in str(pattern) else [str(pattern)]
+                paths += [each for each in names if each not in paths]
+        return found
+
+    def _reads(self, path: str) -> bool:
+        patterns = [self.path, *(each for each, _ in self._files), *map(str, _imports(self.path, self.config))]
+        return any(fnmatchcase(path, self.machine.name(self.machine.path(each))) for each in patterns)
+
+    def _has_default_hosts(self) -> bool:
+        if not self.can_ask:
+            return False
+        found = re.search(r" v?(\d+)\.(\d+)\.", self.machine.ask("containerd", "--version").out)
+        return found is None or (int(found[1]), int(found[2])) >= (2, 2)
+
+    def _is_json(self, path: str) -> bool:
+        return not documents.syntax_error(self.machine.text(path).encode(), documents.JSON)
+
+
+def _imports(path: str, config: dict[str, Any]) -> Iterator[PurePosixPath]:
+    listed = config.get("imports")
+    for each in listed if isinstance(listed, list) else ():
+        if isinstance(each, str) and PurePosixPath(each).name and "**" not in each:
+            yield PurePosixPath(path).parent / each
+
+
+def _parsed(text: str) -> dict[str, Any]:
+    with contextlib.suppress(documents.UnreadableError):
+        return documents.load(text.encode(), documents.TOML)
+    return {}

@@ -1,0 +1,190 @@
+"""The kind `kubelet`: fields of the KubeletConfiguration, wherever the host's kubelet reads them (CFG-2)."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from nodewright.agent.declared import entries, kubelet_setup, rewrites
+from nodewright.agent.declared.config_files import Document, Key, shown
+from nodewright.agent.declared.entries import Entry
+from nodewright.agent.declared.files import HEADER
+from nodewright.agent.declared.item import Item, Record
+from nodewright.agent.declared.kubelet_setup import Setup
+from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
+from nodewright.agent.formats import data, documents
+
+KIND: Final = "kubelet"
+_DROP_IN: Final = f"{HEADER}apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n"
+_EVICTION: Final = "evictionHard"
+_THRESHOLDS: Final = {
+    "memory.available": "100Mi",
+    "nodefs.available": "10%",
+    "nodefs.inodesFree": "5%",
+    "imagefs.available": "15%",
+    "imagefs.inodesFree": "5%",
+}
+"""The kubelet's defaults. It drops all of them as soon as its file has one threshold."""
+_RESERVED: Final = ("kubeReserved", "systemReserved")
+_STATES: Final = {
+    "cpu_manager_state": ("cpuManagerPolicy", "cpuManagerPolicyOptions", "reservedSystemCPUs", *_RESERVED),
+    "memory_manager_state": ("memoryManagerPolicy", "reservedMemory"),
+}
+"""The kubelet does not start with a state from other values of these fields. Each first field selects the policy."""
+
+
+def items(declared: Mapping[str, Any]) -> Iterator[Item]:
+    """Yield the items of `kubelet`. Their target is known only on the host."""
+    yield from (_Part(KIND, KIND, part) for part in ("document", "copies", "unit"))
+    if _EVICTION in declared:
+        yield Thresholds(f"{KIND}[{_EVICTION}]", KIND, [_EVICTION], _THRESHOLDS)
+    for names, value in data.leaves(declared):
+        yield Field(f"{KIND}[{'.'.join(names)}]", KIND, names, value)
+
+
+@dataclass(frozen=True)
+class _Part(Document):
+    """Stands for an item that the fields need on the host. A drop-in survives a boot without the last two."""
+
+    @property
+    def key(self) -> str:
+        return f"{KIND} {self.initial}"
+
+    def on(self, machine: Machine) -> Item:
+        setup = kubelet_setup.find(machine)
+        if setup.directory or self.initial == "document":
+            return Document(self.label, setup.target, _DROP_IN if setup.directory else "")
+        if self.initial == "copies":
+            return rewrites.Copies(self.label, setup.target, setup.unit)
+        return rewrites.drop_in(self.label, setup.target, setup.unit).on(machine)
+
+
+@dataclass(frozen=True)
+class Field(Key):
+    """A field of the kubelet. Its value is that of all files together."""
+
+    TYPE = "kubelet field"
+
+    unit: str = field(default="", compare=False)
+    root: str = field(default="", compare=False)
+    """The kubelet's directory. The undo needs these two even if the kubelet no longer runs."""
+
+    def on(self, machine: Machine) -> Item:
+        setup = kubelet_setup.find(machine)
+        return replace(
+            self, target=setup.target, unit=setup.unit, root=setup.flags.get("root-dir") or "/var/lib/kubelet"
+        )
+
+    def file(self, machine: Machine) -> Entry:
+        entry = super().file(machine)
+        if entry.content is None and self.target.endswith(kubelet_setup.DROP_IN):
+            return Entry(_DROP_IN.encode(), mode=0o600, uid=os.geteuid(), gid=os.getegid())
+        return entry
+
+    def format_of(self, content: bytes) -> str:
+        return kubelet_setup.format_of(content)
+
+    def current(self, machine: Machine, content: bytes) -> Any:
+        return data.get(kubelet_setup.find(machine).effective(machine, content), self.names)
+
+    def described(self, value: Any) -> str:
+        return super().described(value) if self.names[0] == "staticPodURLHeader" else shown(value)
+
+    def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
+        setup = kubelet_setup.find(machine)
+        if flag := setup.flag_for(self.names):
+            raise AgentError(f"the kubelet's flag --{flag} overrides this field; change or remove the flag first")
+        super().check(machine, leaving)
+
+    def edited(self, machine: Machine, content: bytes) -> bytes:
+        result = super().edited(machine, content)
+        if not self.is_right(self.current(machine, result)):
+            layers = kubelet_setup.find(machine).layers(machine, result)
+            last = [path for path, fields in layers if self.names[0] in fields][-1]
+            raise AgentError(f"{last} is read later and overrides this field; remove the field there")
+        return result
+
+    def check_result(self, machine: Machine, content: bytes) -> None:
+        if machine.live and (problem := self._start_problem(machine, content)):
+            raise AgentError(f"the kubelet would not start: {problem}")
+
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        if not machine.live and self.compare(machine, machine.record(self)) is None:
+            problem = self._start_problem(machine, None)  # an image may get more flags when it boots
+            yield from [f"the kubelet may not start: {problem}"] if problem else []
+
+    def _start_problem(self, machine: Machine, content: bytes | None) -> str:
+        if any(self.names[0] in fields for fields in _STATES.values()):
+            with contextlib.suppress(AgentError):  # an undo does not need to find the kubelet
+                setup = kubelet_setup.find(machine)
+                return _manager_problem(setup, setup.effective(machine, content))
+        return ""
+
+    def apply(self, machine: Machine, record: Record) -> None:
+        super().apply(machine, record)
+        self._drop_states(machine)
+
+    def restore(self, machine: Machine, record: Record) -> None:
+        self._drop_states(machine)
+        super().restore(machine, record)
+
+    def _drop_states(self, machine: Machine) -> None:
+        for name, fields in _STATES.items():
+            path = f"{self.root}/{name}"
+            is_pinning = re.search('"policyName": ?"[sS]tatic"', machine.text(path))
+            is_about_cpus = self.names[0] not in _RESERVED or self.names[1:] == ["cpu"]
+            if self.names[0] == fields[0] or (self.names[0] in fields and is_pinning and is_about_cpus):
+                entries.write(machine, path, Entry())
+                if machine.runs_systemd and rewrites.is_plain(path, self.unit):
+                    _drop_at_next_start(machine, self.unit, path)
+
+
+@dataclass(frozen=True)
+class Thresholds(Field):
+    """Writes the default thresholds before the first declared one, and takes them away after the last."""
+
+    TYPE = "kubelet thresholds"
+    YIELDS = True
+
+    @property
+    def key(self) -> str:
+        return f"{self.TYPE} {self.target}"
+
+    def is_right(self, value: Any) -> bool:
+        return isinstance(value, dict)
+
+    def reverted(self, content: bytes, original: Any) -> bytes:
+        now = data.get(documents.load(content, original["format"]), self.names)
+        return super().reverted(content, original) if now in (self.value, {}) else content
+
+
+def _drop_at_next_start(machine: Machine, unit: str, state: str) -> None:
+    """The running kubelet may write its state again before it stops. This drop-in acts once, and removes itself."""
+    path = f"/etc/systemd/system/{unit}.d/zz-nodewright-{state.rpartition('/')[2].replace('_', '-')}.conf"
+    content = f"{HEADER}[Service]\nExecStartPre=-/bin/sh -c '[ ! -e {path} ] || rm -f {state} {path}'\n"
+    entries.write(machine, path, Entry(content.encode(), mode=0o644))
+
+
+def _manager_problem(setup: Setup, fields: Mapping[str, Any]) -> str:
+    """Return why the kubelet exits with this combination of fields, or ""."""
+
+    def has(*names: str) -> bool:
+        flag = setup.flag_for(names)
+        value = setup.flags[flag] if flag else data.get(fields, names)
+        if flag and len(names) > 1:
+            value = dict(re.findall(r"([^,=]+)=([^,]*)", value)).get(names[1])
+        return value not in (data.ABSENT, None, "", []) and (names[-1] != "cpu" or value not in ("0", "0m"))
+
+    reserves = has("reservedSystemCPUs") or any(has(each, "cpu") for each in _RESERVED)
+    if fields.get("cpuManagerPolicy") == "static" and not reserves:
+        return "the static CPU policy needs reserved CPUs; add systemReserved: {cpu: 500m}"
+    if has("reservedSystemCPUs") and any(has(f"{each}Cgroup") for each in _RESERVED):
+        return "reservedSystemCPUs cannot be used with the host's reserved cgroups; use systemReserved instead"
+    if fields.get("memoryManagerPolicy") == "Static" and not has("reservedMemory"):
+        return "the Static memory policy needs reservedMemory; add it"
+    return ""

@@ -1,0 +1,97 @@
+"""The admission rules for the values in `configFiles` and `kubelet` (CFG-1, CFG-2)."""
+
+import difflib
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from nodewright.agent import distributions
+from nodewright.api.durations import DURATION_PATTERN
+from nodewright.api.kubelet_fields import ANY_KEY, FIELDS, Scalar
+from nodewright.api.nodewright import Interrupt, InterruptType
+from nodewright.api.shape import Fault, child, entry, needs_quotes
+
+_DEEPEST: Final = 32
+_BITS: Final = {Scalar.INT32: 31, Scalar.INT64: 63}
+_RUN_THE_KUBELET: Final = frozenset({"kubelet", *distributions.UNITS["kubelet"]})
+
+
+def value_faults(value: Any, path: str, depth: int = 0) -> Iterator[Fault]:
+    """Yield what no file can hold, or what does not survive the way through the API server."""
+    if value is None:  # kubectl apply drops it
+        yield Fault(path, None, 'has no value; write "" for an empty string, or take the key out of this map')
+    elif isinstance(value, int) and not -(2**63) <= value < 2**63:
+        yield Fault(path, value, "is too large for an integer of the API; put it in quotes")
+    elif isinstance(value, dict | list) and depth == _DEEPEST:
+        yield Fault(path, None, f"is nested more than {_DEEPEST} levels deep; use files")
+    elif isinstance(value, dict):
+        for name, each in value.items():
+            yield from value_faults(each, entry(path, name), depth + 1)
+    elif isinstance(value, list):
+        for index, each in enumerate(value):
+            yield from value_faults(each, child(path, index), depth + 1)
+
+
+def restarts_the_kubelet(interrupt: Interrupt | None) -> bool:
+    """Whether the interrupt makes a change of the kubelet's configuration live."""
+    if interrupt is None or interrupt.type is InterruptType.NOOP:
+        return False
+    services = {each.removesuffix(".service") for each in interrupt.services}
+    return interrupt.type is InterruptType.REBOOT or not _RUN_THE_KUBELET.isdisjoint(services)
+
+
+def kubelet_faults(fields: Mapping[str, Any], path: str) -> Iterator[Fault]:
+    """Yield the values that the kubelet cannot read. It would not start."""
+    general = list(value_faults(fields, path))
+    yield from general
+    for where, value, type_ in () if general else _typed(fields, FIELDS, path):
+        if not isinstance(type_, frozenset) and (message := _mismatch(value, type_)):
+            yield Fault(where, value, message)
+
+
+def kubelet_warnings(fields: Mapping[str, Any], path: str) -> Iterator[Fault]:
+    """Yield the fields that this release does not know. A newer kubelet may."""
+    for where, name, known in _typed(fields, FIELDS, path):
+        if isinstance(known, frozenset):
+            spellings = {each.lower(): each for each in sorted(known)}
+            nearest = difflib.get_close_matches(name[:100].lower(), spellings, n=1, cutoff=0.5)
+            advice = f"did you mean {spellings[nearest[0]]}?" if nearest else "check its name"
+            yield Fault(where, None, f"is not a known field, so the kubelet may ignore it; {advice}")
+
+
+def _typed(value: Any, type_: Any, path: str) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the path, the value and the type of each part. For an unknown field: its name, and the known names."""
+    yield path, value, type_
+    if isinstance(type_, list) and isinstance(value, list):
+        for index, each in enumerate(value):
+            yield from _typed(each, type_[0], child(path, index))
+    elif isinstance(type_, dict) and isinstance(value, dict):
+        for name, each in value.items():
+            if ANY_KEY in type_:
+                yield from _typed(each, type_[ANY_KEY], entry(path, name))
+            elif name in type_:
+                yield from _typed(each, type_[name], child(path, name))
+            else:
+                yield child(path, name), name, frozenset(type_)
+
+
+def _mismatch(value: Any, type_: Any) -> str:
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    unquote = "; remove the quotes" if isinstance(value, str) and re.fullmatch(r"true|false|-?[\d.]+", value) else ""
+    if isinstance(type_, dict | list):
+        return "" if isinstance(value, type(type_)) else f"must be {'a list' if isinstance(type_, list) else 'a map'}"
+    if isinstance(type_, tuple):
+        return "" if value in type_ else f"must be {' or '.join(type_)}"
+    if type_ is str and not isinstance(value, str):
+        return "must be a string" if isinstance(value, dict | list) else needs_quotes(value, str(value).lower())
+    if type_ is bool and not isinstance(value, bool):
+        return f"must be true or false{unquote}"
+    if type_ in _BITS and not (is_number and value % 1 == 0 and -(2 ** _BITS[type_]) <= value < 2 ** _BITS[type_]):
+        return f"must be an integer{f' of {_BITS[type_] + 1} bits' if is_number and value % 1 == 0 else unquote}"
+    if type_ is Scalar.NUMBER and not is_number:
+        return f"must be a number{unquote}"
+    if type_ is Scalar.DURATION and not (
+        isinstance(value, str) and re.fullmatch(DURATION_PATTERN, value.removeprefix("-"))
+    ):
+        return "must be a duration, such as 30s"
+    return ""
