@@ -1,4 +1,4 @@
-"""Checks the running operator: its pods, its leader and its webhooks."""
+"""Checks the running operator: its pods, its images, its leader and its webhooks."""
 
 import time
 from typing import Final
@@ -12,6 +12,9 @@ from nodewright.cli.cluster import namespaces
 
 _CLOCK_SKEW: Final = 15.0
 """Seconds by which this machine's clock may be ahead of the operator's."""
+PLACEHOLDER_REGISTRY: Final = "ghcr.io/nvidia/nodewright/"
+"""The beginning of the default image names. This project publishes nothing there."""
+_UNKNOWN: Final = ("IMAGE", "AGENT_IMAGE")
 _PROBE: Final = {
     "apiVersion": keys.API_VERSION,
     "kind": keys.NODEWRIGHT_KIND,
@@ -41,6 +44,25 @@ async def pods(target: Installation) -> Result:
         return Result(Verdict.OK, message)
     fix = Fix("find the cause in the events:", f"kubectl events -n {target.namespace} --types=Warning")
     return Result(Verdict.WARNING if ready else Verdict.FAILED, message, fix)
+
+
+async def images(target: Installation) -> Result | None:
+    """Check that the Deployment names images of this project. A node may have a placeholder through a mirror."""
+    if not target.pod_spec:
+        return None
+    named = {"the operator's image": target.image, "AGENT_IMAGE": target.agent_image}
+    found = [f"{what} {image}" for what, image in named.items() if image.startswith(PLACEHOLDER_REGISTRY)]
+    if not found:
+        return Result(Verdict.OK, f"{' and '.join(filter(None, named.values()))}: no placeholder")
+    message = f"{' and '.join(found)}: a placeholder, which this project does not publish"
+    if target.agent_image.startswith(PLACEHOLDER_REGISTRY):
+        message += "; host packages and inspections need this project's agent"
+    text = "build and push Dockerfile and deploy/agent/Dockerfile, and name them in your Helm values, overlay, or with:"
+    return Result(Verdict.WARNING, message, Fix(text, target.install_command(*map(_own, named.values(), _UNKNOWN))))
+
+
+def _own(image: str, otherwise: str) -> str:
+    return otherwise if not image or image.startswith(PLACEHOLDER_REGISTRY) else image
 
 
 async def leader(target: Installation) -> Result:

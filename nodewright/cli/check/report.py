@@ -24,6 +24,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "Kubernetes": cluster.kubernetes_version,
     "CRDs": cluster.crds,
     "Operator": operator.pods,
+    "Images": operator.images,
     "Leader": operator.leader,
     "Webhooks": operator.webhooks,
     "RBAC": cluster.permissions,

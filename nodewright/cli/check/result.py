@@ -61,13 +61,25 @@ class Installation:
         return any(each["name"] == setting and each.get("value", "").lower() == "false" for each in variables)
 
     @property
+    def image(self) -> str:
+        """The operator's image; empty without a Deployment."""
+        return str(self.pod_spec["containers"][0]["image"]) if self.pod_spec else ""
+
+    @property
+    def agent_image(self) -> str:
+        """The value of `AGENT_IMAGE`; empty if the Deployment does not show it."""
+        variables = self.pod_spec["containers"][0].get("env") or () if self.pod_spec else ()
+        return next((each.get("value") for each in variables if each["name"] == "AGENT_IMAGE"), None) or ""
+
+    def install_command(self, image: str, agent_image: str) -> str:
+        """Return the command that installs the operator in this namespace with these images."""
+        images = f"--image {shlex.quote(image)} --agent-image {shlex.quote(agent_image)}"
+        return f"nodewright manifests -n {self.namespace} {images} | kubectl apply --server-side -f -"
+
+    @property
     def reinstall(self) -> Fix:
         """The advice to reinstall the operator, for checks that find missing or outdated objects."""
-        image = self.pod_spec["containers"][0]["image"] if self.pod_spec else "IMAGE"
-        variables = self.pod_spec["containers"][0].get("env") or () if self.pod_spec else ()
-        agent = next((each.get("value") for each in variables if each["name"] == "AGENT_IMAGE"), None) or "AGENT_IMAGE"
-        images = f"--image {shlex.quote(image)} --agent-image {shlex.quote(agent)}"
         return Fix(
             "apply the installation again, with Helm or kustomize if you use them, or with:",
-            f"nodewright manifests -n {self.namespace} {images} | kubectl apply --server-side -f -",
+            self.install_command(self.image or "IMAGE", self.agent_image or "AGENT_IMAGE"),
         )

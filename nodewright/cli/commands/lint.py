@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from nodewright.cli.commands.manifest_files import FileArguments, FileOptions, manifest_files
 from nodewright.cli.flags import OfflineCommand, flags_of, format_of
 
 
@@ -21,15 +22,13 @@ class LintFormat(StrEnum):
 
 def lint(
     context: typer.Context,
-    files: Annotated[
-        list[str],
-        typer.Argument(help="Manifest files or directories, or - for standard input.", metavar="FILE"),
-    ],
+    files: FileArguments = None,
     output: Annotated[
         LintFormat | None,
         typer.Option("--output", "-o", help="Output format; github prints GitHub Actions annotations. Default: text."),
     ] = None,
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also show notes, such as skipped objects.")] = False,
+    filenames: FileOptions = None,
 ) -> None:
     """Check manifests without a cluster. Reports admission errors and warnings, with line and column.
 
@@ -39,6 +38,7 @@ def lint(
     """
     from nodewright.cli import lint as checks
 
+    files = manifest_files(context, files, filenames)
     raise typer.Exit(
         checks.run(files, output=format_of(context, output), verbose=verbose or flags_of(context).verbose > 0)
     )

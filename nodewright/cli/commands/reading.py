@@ -4,20 +4,13 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from nodewright.cli.commands.manifest_files import FileArguments, FileOptions, manifest_files
 from nodewright.cli.commands.simulate import StageDurations
 from nodewright.cli.flags import NodeWrightName, PluginCommand, bare_name, flags_of
 
 _PAGE: Final = ".html"
 
-Manifests = Annotated[
-    list[str],
-    typer.Option(
-        "--filename",
-        "-f",
-        metavar="FILE",
-        help="A manifest file or directory, or - for standard input. Repeatable.",
-    ),
-]
+Manifests = FileOptions
 
 
 def explain(
@@ -40,7 +33,7 @@ def explain(
 
 def plan(
     context: typer.Context,
-    files: Manifests,
+    files: FileOptions = None,
     simulate: Annotated[
         bool,
         typer.Option(
@@ -49,6 +42,7 @@ def plan(
         ),
     ] = False,
     duration: StageDurations = None,
+    arguments: FileArguments = None,
 ) -> None:
     """Preview the rollout that applying a manifest would start.
 
@@ -60,6 +54,7 @@ def plan(
     from nodewright.cli.cluster.session import run
     from nodewright.cli.preview import plan as foresight
 
+    files = manifest_files(context, arguments, files)
     if simulate:
         from nodewright.cli.preview import plan_simulate as rehearsal
         from nodewright.simulator.durations import parse_durations
@@ -77,7 +72,7 @@ def plan(
 
 def diff(
     context: typer.Context,
-    files: Manifests,
+    files: FileOptions = None,
     hosts: Annotated[
         bool, typer.Option("--hosts", help="Show what host packages would change, by inspecting up to 20 nodes.")
     ] = False,
@@ -95,6 +90,7 @@ def diff(
     agent_image: Annotated[
         str, typer.Option(metavar="IMAGE", help="With --hosts, the agent to run. Default: the operator's.")
     ] = "",
+    arguments: FileArguments = None,
 ) -> None:
     """Compare a manifest with the cluster. Shows the changed fields, and which stages would run on which nodes.
 
@@ -104,6 +100,7 @@ def diff(
     from nodewright.cli.preview import diff as difference
     from nodewright.cli.preview import hosts as on_hosts
 
+    files = manifest_files(context, arguments, files)
     choice = on_hosts.Choice(everywhere, tuple(nodes or ()), show_content, run_checks, agent_image)
     if everywhere and nodes:
         raise typer.BadParameter("it cannot be used with --node; remove one of them", param_hint="--all")

@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from nodewright.cli.commands.manifest_files import FileArguments, FileOptions, manifest_files
 from nodewright.cli.flags import OfflineCommand, flags_of, format_of
 
 
@@ -33,13 +34,7 @@ StageDurations = Annotated[
 
 def simulate(
     context: typer.Context,
-    files: Annotated[
-        list[str],
-        typer.Argument(
-            help="Manifest files or directories with NodeWrights and policies, or - for standard input.",
-            metavar="FILE",
-        ),
-    ],
+    files: FileArguments = None,
     nodes: Annotated[
         int | None,
         typer.Option(
@@ -131,6 +126,7 @@ def simulate(
     ] = None,
     output: Annotated[OutputFormat | None, typer.Option("--output", "-o", help="Output format. Default: text.")] = None,
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Also show the operator's log.")] = False,
+    filenames: FileOptions = None,
 ) -> None:
     """Simulate a rollout without a cluster. The real operator runs against simulated nodes, on a virtual clock.
 
@@ -141,7 +137,7 @@ def simulate(
     from nodewright.cli import simulate as command
 
     options = command.Options(
-        files=files,
+        files=manifest_files(context, files, filenames),
         nodes=nodes,
         nodes_from=nodes_from,
         pods=pods,

@@ -61,6 +61,16 @@ def test_an_uninstall_is_a_way_to_no_version(fleet: World) -> None:
     assert steps(fleet, tuning=away) == [("tuning", "1.0.0", None, "uninstall", ["gpu-0", "gpu-1"])]
 
 
+@pytest.mark.parametrize("command", ["lint", "simulate --nodes 1", "plan", "diff"])
+def test_a_manifest_is_an_argument_or_follows_f(fleet: World, command: str) -> None:
+    """CLI-9b"""
+    text = manifest(tuning={"version": "1.0.0", "image": IMAGE})
+    plain, flagged = (fleet.run(f"{command} {form} -o json", stdin=text) for form in ("-", "-f -"))
+    assert (plain.code, flagged.code, plain.json) == (0, 0, flagged.json)
+    missing = fleet.run(command)
+    assert (missing.code, "-f FILE" in missing.err) == (2, True)
+
+
 def test_it_reads_well_and_writes_nothing(fleet: World) -> None:
     told = fleet.run("diff -f -", stdin=manifest(tuning={"version": "2.0.0", "image": IMAGE}))
     assert told.out.splitlines() == [

@@ -112,6 +112,19 @@ def test_the_command_that_reinstalls_keeps_both_images(installed):
     assert "--image r.example/operator:1 --agent-image r.example/agent:2 |" in installed.run("check -o json").out
 
 
+@pytest.mark.parametrize("image", [None, "r.example/operator:1"])
+@pytest.mark.parametrize("agent", [None, "r.example/agent:2"])
+def test_check_names_each_placeholder_image(installed, image, agent):
+    """CLI-21"""
+    deployments = [each for each in installation(image=image, agent_image=agent) if each["kind"] == "Deployment"]
+    installed.answers["/deployments"] = Response(200, json.dumps({"items": deployments}).encode())
+    found = result(installed, "Images")
+    assert found["result"] == ("ok" if image and agent else "warning")
+    assert ("the operator's image" in found["message"], "AGENT_IMAGE" in found["message"]) == (not image, not agent)
+    if found["result"] == "warning":
+        assert f"--image {image or 'IMAGE'} --agent-image {agent or 'AGENT_IMAGE'} |" in found["command"]
+
+
 def test_a_check_that_is_forbidden_or_fails_does_not_stop_the_others(installed):
     lease(installed)
     installed.forbidden |= {"customresourcedefinitions", "subjectaccessreviews"}
