@@ -28,6 +28,7 @@ from nodewright.manifests.invisible import describe_yaml_error, invisible_hint
 from nodewright.manifests.limits import LARGEST_EXPORT, LARGEST_MANIFEST, MOST_NODEWRIGHTS, TooLargeError, read_at_most
 from nodewright.manifests.objects import fill_empty_metadata
 from nodewright.manifests.unknown_fields import schema_faults, unknown_fields
+from nodewright.manifests.value_count import check_count
 from nodewright.model.maintenance import Maintenance, read_maintenance
 from nodewright.words import printable
 
@@ -221,6 +222,7 @@ def documents_in(source: str, text: str) -> Iterator[Document]:
     """Yield all objects in a text. Raises ManifestError for invalid YAML or a document that is not an object."""
     loader = None
     try:
+        check_count(text)
         loader = kubectl_yaml.Loader(text)
         while loader.check_node():
             node = loader.get_node()
@@ -232,6 +234,8 @@ def documents_in(source: str, text: str) -> Iterator[Document]:
     except yaml.YAMLError as error:
         line, problem = describe_yaml_error(text, error)
         raise ManifestError(f"{source}{f':{line}' if line else ''}: is not YAML: {problem}") from error
+    except TooLargeError as error:
+        raise ManifestError(f"{source}: {error}; pass only the manifests that you need") from error
     except RecursionError as error:
         raise ManifestError(f"{source}: is nested too deeply to be a manifest") from error
     finally:

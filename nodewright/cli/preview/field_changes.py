@@ -62,13 +62,14 @@ class FieldChange:
 
 
 async def field_changes(session: Session, document: Document) -> list[FieldChange]:
-    """Compare the document with the live object, defaults included. A new object has no changes.
+    """Compare the document with the live object, defaults included. For a new object, list what the document sets.
 
     Only the labels and annotations that the document sets are compared, because applying it keeps the others.
     """
     live = await live_object(session, document)
     if live is None:
-        return []
+        settings = _settings(document.fields.get("spec") or {}, "spec") if document.kind in _KINDS else ()
+        return [FieldChange(document.kind, document.name, path, None, value) for path, value in settings]
     model = _KINDS[document.kind][1]
     found = list(_compare(_spec(model, live), _spec(model, document.fields), "spec"))
     for field in ("labels", "annotations"):
@@ -109,6 +110,17 @@ async def live_object(session: Session, document: Document) -> dict[str, Any] | 
 
 def _spec(model: type[Model], fields: Mapping[str, Any]) -> dict[str, Any]:
     return parse_leniently(model, fields.get("spec") or {}, path="spec")[0].model_dump(mode="json", by_alias=True)
+
+
+def _settings(value: Any, path: str) -> Iterator[tuple[str, Any]]:
+    if isinstance(value, dict) and value:
+        for key, each in value.items():
+            yield from _settings(each, (entry if path.endswith(_MAPS) else child)(path, key))
+    elif isinstance(value, list) and value:
+        for index, each in enumerate(value):
+            yield from _settings(each, child(path, index))
+    elif value is not None:
+        yield path, value
 
 
 def _compare(before: Any, after: Any, path: str, maps: tuple[str, ...] = _MAPS) -> Iterator[tuple[str, Any, Any]]:

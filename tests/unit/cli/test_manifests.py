@@ -277,6 +277,25 @@ def test_aliases_that_blow_up_are_refused_at_once(file: Path) -> None:
     assert "aliases expand to more than" in faults(file, "\n".join(lines))
 
 
+@pytest.mark.parametrize(
+    ("start", "item", "end"),
+    [
+        ("", "- a\n", ""),
+        ("", "-\n", ""),
+        ("[", "a,", "]"),
+        ('{"a":[', "{},", "1]}"),
+        ("", "a: b\n", ""),
+        ("", "---\n{}\n", ""),
+    ],
+)
+def test_too_many_values_are_rejected_before_the_slow_loader_starts(file, monkeypatch, start, item, end) -> None:
+    """CLI-9a"""
+    monkeypatch.setattr("nodewright.manifests.value_count.MOST_VALUES", 100)
+    monkeypatch.setattr("nodewright.manifests.value_count.MOST_IN_A_FILE", 400)
+    monkeypatch.delattr("nodewright.manifests.kubectl_yaml.Loader")
+    assert f"limit of {400 if '---' in item else 100} values" in faults(file, start + item * 500 + end)
+
+
 def test_an_anchor_that_holds_itself_is_refused(file: Path) -> None:
     """CLI-13."""
     assert "contains itself" in faults(file, "a: &a [*a]")

@@ -71,6 +71,20 @@ def test_a_manifest_is_an_argument_or_follows_f(fleet: World, command: str) -> N
     assert (missing.code, "-f FILE" in missing.err) == (2, True)
 
 
+def test_a_new_nodewright_lists_its_settings(world: World) -> None:
+    """CLI-11a"""
+    host = {"sysctls": {"vm.swappiness": 1}, "kernelArguments": ["iommu=pt"]}
+    text = manifest(tuning={"version": "1.0.0", "host": host, "interrupt": {"type": "reboot"}})
+    assert world.run("diff -f -", stdin=text).out.splitlines()[-6:] == [
+        "Changed fields of NodeWright demo:",
+        '  spec.nodeSelectors.matchLabels[pool]: set to "gpu"',
+        '  spec.packages[tuning].version: set to "1.0.0"',
+        "  spec.packages[tuning].host.sysctls[vm.swappiness]: set to 1",
+        '  spec.packages[tuning].host.kernelArguments[0]: set to "iommu=pt"',
+        '  spec.packages[tuning].interrupt.type: set to "reboot"',
+    ]
+
+
 def test_it_reads_well_and_writes_nothing(fleet: World) -> None:
     told = fleet.run("diff -f -", stdin=manifest(tuning={"version": "2.0.0", "image": IMAGE}))
     assert told.out.splitlines() == [

@@ -4,10 +4,11 @@ import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import yaml
 
 from controller_runtime.transport import Response, ServerTimeout
 from nodewright.api import keys
-from nodewright.manifests.installation import installation
+from nodewright.manifests.installation import DEPLOY, installation
 from tests.unit.cli.plugin_world import NAMESPACE, entry, state_text
 
 COMPLETE = {"status": "complete", "observedGeneration": 1, "completeNodes": "1/1", "nodeStatus": {"a": "complete"}}
@@ -116,7 +117,10 @@ def test_the_command_that_reinstalls_keeps_both_images(installed):
 @pytest.mark.parametrize("agent", [None, "r.example/agent:2"])
 def test_check_names_each_placeholder_image(installed, image, agent):
     """CLI-21"""
-    deployments = [each for each in installation(image=image, agent_image=agent) if each["kind"] == "Deployment"]
+    placeholder = yaml.safe_load((DEPLOY / "chart/values.yaml").read_text())["image"]["repository"]
+    deployments = [
+        each for each in installation(image=image or placeholder, agent_image=agent) if each["kind"] == "Deployment"
+    ]
     installed.answers["/deployments"] = Response(200, json.dumps({"items": deployments}).encode())
     found = result(installed, "Images")
     assert found["result"] == ("ok" if image and agent else "warning")
