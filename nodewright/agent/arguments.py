@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from nodewright.agent import report
+from nodewright.agent import revert_contract as revert
 from nodewright.agent.errors import UsageError
-from nodewright.agent.revert import contract as revert
 from nodewright.agent.words import counted
 
 STAGES: Final = ("apply", "config", "upgrade", "uninstall", "post-interrupt")

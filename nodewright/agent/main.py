@@ -12,6 +12,7 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from nodewright.agent import __version__, config, mounts, report
+from nodewright.agent import revert_contract as revert
 from nodewright.agent.arguments import USAGE, Invocation, parse
 from nodewright.agent.declared import contract
 from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError, UsageError
@@ -20,7 +21,6 @@ from nodewright.agent.interrupts import InterruptRun
 from nodewright.agent.lock import Lock
 from nodewright.agent.modes import Mode
 from nodewright.agent.output import Output
-from nodewright.agent.revert import contract as revert
 from nodewright.agent.settings import Settings, shown
 from nodewright.agent.shutdown import Shutdown
 from nodewright.agent.tracing import Tracer
@@ -117,8 +117,8 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
         )
         if not host.path(revert.DIRECTORY).is_dir():
             return attempt.run()
-        from nodewright.agent.revert.interrupt import protected
-        from nodewright.agent.revert.store import Store
+        from nodewright.agent.declared.revert.interrupt import protected
+        from nodewright.agent.declared.revert.store import Store
 
         reboot = resource_id if invocation.interrupt.type == "node_restart" else None
         return protected(Store.of(host, output), revert.protections(environment), attempt.run, reboot=reboot)

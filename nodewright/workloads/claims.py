@@ -35,6 +35,8 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     unproven: int
     interrupt: bool
     marked: bool
+    confirms: bool = False
+    """The Job confirms a host's change and runs no stage. Its `stage` is then `config` (RVT-3)."""
 
 
 def package_label(package: str, version: str) -> str:
@@ -71,6 +73,7 @@ def claim_of(claimant: Job | Pod) -> Claim | None:
         unproven=_count(annotations.get(keys.UNPROVEN_FAILURES)),
         interrupt=labels.get(keys.LABEL_INTERRUPT) == "True",
         marked=annotations.get(keys.STATE_RECORDED) == "true",
+        confirms=labels[keys.LABEL_STAGE] == CONFIRM_STAGE,
     )
 
 
@@ -90,7 +93,7 @@ def owner_reference(cr: CR) -> dict[str, Any]:
     }
 
 
-_STAGES = {stage.value: stage for stage in Stage}
+_STAGES = {stage.value: stage for stage in Stage} | {CONFIRM_STAGE: Stage.CONFIG}
 _MAX_COUNT_DIGITS = 9
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import asdict, replace
 from typing import Any, Final
 
+from nodewright.agent import revert_contract as contract
 from nodewright.agent.declared import contract as host_contract
-from nodewright.agent.revert import contract
-from nodewright.agent.revert.contract import Protection
+from nodewright.agent.revert_contract import Protection
 from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType, Package
 from nodewright.model.node_state import Entry, Stage
@@ -83,6 +83,7 @@ def confirmation_job(
             **pod,
             "nodeName": node.name,
             "restartPolicy": "Never",
+            "tolerations": [{"operator": "Exists"}],  # a taint must not cause a revert
             "initContainers": [container],
             "volumes": [jobs.HOST_VOLUME],
         },

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
-from nodewright.agent.revert.contract import MODES
+from nodewright.agent.revert_contract import MODES
 from nodewright.api.nodewright import NodeWrightSpec, parse_nodewright_spec
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node, ObjectMeta

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from nodewright.agent import durable
+from nodewright.agent import revert_contract as revert
 from nodewright.agent.arguments import Invocation
 from nodewright.agent.declared import drift, restarts
 from nodewright.agent.declared.contract import VARIABLE, Assignment
@@ -20,16 +21,15 @@ from nodewright.agent.declared.kinds import KINDS, TYPES, sources_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import Comparison, HostPackage, locked
+from nodewright.agent.declared.revert import confirmation
+from nodewright.agent.declared.revert.guard import guarded
+from nodewright.agent.declared.revert.store import Store
 from nodewright.agent.declared.scripts import Script
 from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError
 from nodewright.agent.host import Host
 from nodewright.agent.interrupts import begin_anew
 from nodewright.agent.output import Output
 from nodewright.agent.report import Change, Options, Report, clipped
-from nodewright.agent.revert import confirmation
-from nodewright.agent.revert import contract as revert
-from nodewright.agent.revert.guard import guarded
-from nodewright.agent.revert.store import Store
 from nodewright.agent.settings import Settings
 from nodewright.agent.shutdown import Shutdown
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from nodewright.agent.arguments import parse
 from nodewright.agent.declared import contract, stage
 from nodewright.agent.main import run
-from nodewright.agent.revert.contract import DIRECTORY
+from nodewright.agent.revert_contract import DIRECTORY
 from nodewright.agent.shutdown import Shutdown
 from nodewright.api.host import DECLARATION_FILE
 from nodewright.api.nodewright import parse_nodewright_spec

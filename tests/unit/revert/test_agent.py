@@ -6,7 +6,7 @@ import stat
 
 import pytest
 
-from nodewright.agent.revert.contract import DIRECTORY, REVERTED
+from nodewright.agent.revert_contract import DIRECTORY, REVERTED
 
 RESTART = {"type": "service", "services": ["kubelet"]}
 UNIT = {"name": "extra.service", "content": "[Service]\n[Install]\n", "state": "Started"}
@@ -244,3 +244,19 @@ def test_a_users_text_stays_text_and_a_secret_is_readable_by_root_alone(host, ca
     assert not [*host.root.rglob("x"), *host.root.rglob("y")]
     assert "hunter2" not in capfd.readouterr().out
     assert not any(b"hunter2" in each.read_bytes() for each in (host / DIRECTORY).rglob("*") if each.is_file())
+
+
+def test_a_reverted_cpu_policy_leaves_the_kubelet_no_state_of_that_policy(host):
+    """RVT-4, CFG-2."""
+    host.put("/proc/7/cmdline", "/usr/bin/kubelet\0--config=/etc/kubelet.yaml\0")
+    host.put("/proc/7/status", "Uid:\t0\t0\n")
+    host.put("/proc/7/cgroup", "0::/system.slice/kubelet.service\n")
+    host.put("/etc/kubelet.yaml", "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n")
+    host.put("/var/lib/kubelet/cpu_manager_state", '{"policyName": "none"}')
+    package = {"host": {"kubelet": {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0"}}, "interrupt": RESTART}
+    before = host.state()
+    assert host.job("config", package) == 0
+    host.put("/var/lib/kubelet/cpu_manager_state", '{"policyName": "static"}')
+    host.wait(150)
+    assert host.state() == before
+    assert [*(host / "/var/lib/kubelet").iterdir(), *(host / "/var/lib").glob("nodewright-boot")] == []

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nodewright.agent.revert.contract import REVERTED
+from nodewright.agent.revert_contract import REVERTED
 from tests.unit.revert.hosts import MUTABLE
 from tests.unit.revert.test_agent import ALL_KINDS, GOOD
 

@@ -9,12 +9,13 @@ from dataclasses import replace
 from typing import Any
 
 from nodewright.agent import durable
+from nodewright.agent.declared import edits
 from nodewright.agent.declared.item import item_of
 from nodewright.agent.declared.kinds import TYPES
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import Record, digest
+from nodewright.agent.declared.revert.store import Change, Store, put
 from nodewright.agent.errors import AgentError
-from nodewright.agent.revert.store import Change, Store, put
 
 
 def copy_of(record: Record) -> dict[str, Any]:
@@ -93,3 +94,4 @@ def _repeat_others(machine: Machine, owners: set[str], files: set[str]) -> None:
             with contextlib.suppress(AgentError):  # its own package reports that
                 if not item.LIVE and not item.skipped(machine) and item.compare(machine, record):
                     item.apply(machine, record)
+                    edits.commit(machine, item.target, ())

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Callable
 
+from nodewright.agent import cri
 from nodewright.agent.declared.machine import PATH
-from nodewright.agent.revert import trial_boot
-from nodewright.agent.revert.contract import Protection
-from nodewright.agent.revert.store import Change, Store
+from nodewright.agent.declared.revert import trial_boot
+from nodewright.agent.declared.revert.store import Change, Store
+from nodewright.agent.revert_contract import Protection
 from nodewright.agent.systemd import Systemd
 
 
@@ -35,9 +36,11 @@ def protected(store: Store, protections: Sequence[Protection], run: Callable[[],
         is_all = len(own) == len(protections) > 0 and protections[0].is_alone
         return is_all and all(map(store.is_lost, own))
 
+    sockets = cri.serving(store.machine.host)
     if is_void() or run():
         return True
-    if any(change.has("armed") for change in own) and not _runs_pods(store, own):
+    is_up = all(map(cri.answers, sockets)) and _runs_pods(store, own)
+    if not is_up and any(change.has("armed") for change in own):
         store.machine.output.warn("the kubelet or the container runtime did not come back; reverting now")
         with store.locked():
             store.decide("services")

@@ -15,7 +15,7 @@ from nodewright.agent.declared import entries
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import digest
-from nodewright.agent.revert.store import Change, Store, put
+from nodewright.agent.declared.revert.store import Change, Store, put
 
 FILE: Final = "/boot/grub/nodewright.cfg"
 UNDO: Final = ("update-grub", "sync -f /boot/grub", f"rm -f {FILE}", "sync /boot/grub")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
+from nodewright.agent.declared.revert import records, trial_boot
+from nodewright.agent.declared.revert.store import Change, Store
 from nodewright.agent.errors import RevertedError
-from nodewright.agent.revert import records, trial_boot
-from nodewright.agent.revert.contract import CONFIRM, HOLD, Protection
-from nodewright.agent.revert.store import Change, Store
+from nodewright.agent.revert_contract import CONFIRM, HOLD, Protection
 
 _CAUSES: Final = {
     "expired": "no pod confirmed the change within {seconds} s",

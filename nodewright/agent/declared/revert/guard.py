@@ -10,11 +10,11 @@ from nodewright.agent.declared import entries
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.os_packages import OsPackage
 from nodewright.agent.declared.record import Stored
+from nodewright.agent.declared.revert import confirmation, records
+from nodewright.agent.declared.revert.steps import Steps
+from nodewright.agent.declared.revert.store import UNITS, Store
 from nodewright.agent.errors import AgentError
-from nodewright.agent.revert import confirmation, records
-from nodewright.agent.revert.contract import DIRECTORY, Protection
-from nodewright.agent.revert.steps import Steps
-from nodewright.agent.revert.store import UNITS, Store
+from nodewright.agent.revert_contract import DIRECTORY, Protection
 
 _PROGRAMS: Final = ("sh", "systemctl", "flock", "timeout", "sync", "cp", "mv", "rm", "sort", "grep")
 

@@ -12,19 +12,20 @@ from pathlib import PurePosixPath
 from shlex import join, quote
 from typing import Final
 
-from nodewright.agent import durable, mounts
+from nodewright.agent import durable, mounts, programs
 from nodewright.agent.declared import entries, grub_defaults
+from nodewright.agent.declared.edits import InFile
 from nodewright.agent.declared.files import File
 from nodewright.agent.declared.kernel_arguments import GrubArguments, GrubbyArguments
 from nodewright.agent.declared.kernel_modules import Module
 from nodewright.agent.declared.machine import INITRAMFS, UNITS, Machine
 from nodewright.agent.declared.record import Record, Stored, digest
+from nodewright.agent.declared.revert import trial_boot
+from nodewright.agent.declared.revert.store import Change, Store, as_lines
 from nodewright.agent.declared.scripts import Script, interpreter
 from nodewright.agent.declared.units import NAME, Activity, Enablement
 from nodewright.agent.declared.values import Value, is_writable
-from nodewright.agent.revert import trial_boot
-from nodewright.agent.revert.contract import VARIABLE
-from nodewright.agent.revert.store import Change, Store, as_lines
+from nodewright.agent.revert_contract import VARIABLE
 
 _LIMIT: Final = "timeout 300"
 _UNLESS_REBOOT: Final = '[ -z "$reboots" ] || exit 0'
@@ -64,6 +65,8 @@ class Steps:
             self._grubby(item)
         elif isinstance(item, File):
             self._refresh(item)
+        elif isinstance(item, InFile):  # restored last, when no unit's step can bring the edit back (CFG-2)
+            self.before_write(item.target)
 
     def before_write(self, target: str) -> None:
         """Store a file or link as it is now."""
@@ -73,7 +76,9 @@ class Steps:
         entry, path, parent = entries.read(machine, target), quote(target), PurePosixPath(target).parent
         temporary = quote(machine.name(durable.temporary_name(machine.host.path(target, follow_last=False))))
         lines = [*self._mounted(target), f"rm -f {temporary}"]
-        if entry.fingerprint:
+        if target.endswith("_manager_state"):  # the kubelet keeps writing it, and starts only with a matching one
+            lines += [f"{_LIMIT} systemctl stop -- {quote(programs.unit_of(machine.host, 'kubelet'))}", f"rm -f {path}"]
+        elif entry.fingerprint:
             copy = machine.name(self._change.path / "steps" / digest(key))
             durable.make_directory(self._change.path / "steps")
             entries.write(machine, copy, entry)
@@ -89,7 +94,7 @@ class Steps:
     def before_interrupt(self, services: Sequence[str]) -> None:
         """Record the services that a revert restarts. One that only the interrupt starts is stopped instead."""
         restarted, self._label = self._change.text("services").splitlines(), "interrupt"
-        for name in services:
+        for name in (programs.unit_of(self._machine.host, each) for each in services):
             if name not in restarted and not self._has(f"activity {name}"):
                 shown = _show(self._machine, name)
                 if shown.get("ActiveState") not in ("inactive", "failed") or shown.get("Type") == "oneshot":

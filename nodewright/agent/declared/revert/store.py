@@ -10,10 +10,11 @@ import contextlib
 import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
-from nodewright.agent import durable
+from nodewright.agent import distributions, durable
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.kinds import TYPES
 from nodewright.agent.declared.ledger import Ledger, create_private
@@ -22,13 +23,13 @@ from nodewright.agent.declared.record import digest
 from nodewright.agent.host import Host
 from nodewright.agent.lock import alone
 from nodewright.agent.output import Output
-from nodewright.agent.revert.contract import DIRECTORY
+from nodewright.agent.revert_contract import DIRECTORY
 
 UNITS: Final = "/etc/systemd/system"
 _SERVICE: Final = "nodewright-revert.service"
 _TIMER: Final = "nodewright-revert.timer"
 _WANTED_BY: Final = ("sysinit.target", "emergency.target")
-_NODE_UNITS: Final = ("containerd", "crio", "k3s", "k3s-agent", "kubelet", "rke2-agent", "rke2-server")
+_NODE_UNITS: Final = sorted({"crio", *distributions.UNITS, *chain(*distributions.UNITS.values())})
 _COMMON: Final = f"""{HEADER}[Unit]
 Description=Revert a change of NodeWright that is not confirmed
 DefaultDependencies=no
