@@ -83,6 +83,8 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     work: bool = True
     first: bool = True
     reboots: bool = False
+    arguments: tuple[str, ...] = ()
+    variables: tuple[tuple[str, str], ...] = ()
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):

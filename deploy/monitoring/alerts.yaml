@@ -38,6 +38,16 @@ groups:
         annotations:
           summary: "NodeWright {{ $labels.nodewright_name }} has erroring nodes: {{ $value }}"
           runbook: docs/alerts.md#nodewrightnodeserroring
+      - alert: NodeWrightNodesReverted
+        expr: max by (nodewright_name, package_name) (nodewright_package_reverted_count) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Nodes have reverted package {{ $labels.package_name }} of NodeWright {{ $labels.nodewright_name }}:
+            {{ $value }}
+          runbook: docs/alerts.md#nodewrightnodesreverted
       - alert: NodeWrightDrainBlocked
         expr: max by (nodewright_name) (nodewright_condition{type="DrainBlocked"}) == 1
         for: 30m

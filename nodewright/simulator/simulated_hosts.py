@@ -3,7 +3,10 @@
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
+
+from msgspec import structs
 
 from controller_runtime.testing.rules import Kind, Outcome, Rule, RuleSet, Step, parse_rule
 from nodewright.agent.report import EXIT_CODES, LONGEST_MESSAGE, NEEDS_INTERRUPT, REBOOT_ITEM, Change, Report
@@ -17,7 +20,7 @@ from nodewright.simulator.host_memory import HostMemory, Place, change_of, setti
 from nodewright.words import counted
 from nodewright.workloads.configmaps import config_digest
 
-_FORM: Final = re.compile(r"(.*):(already_right|drift)((?:[=,].*)?)", re.DOTALL)
+_FORM: Final = re.compile(r"(.*):(already_right|drift|cut_off)((?:[=,].*)?)", re.DOTALL)
 _KEYS: Final = ("cr", "package", "version", "node")
 _SECONDS: Final = 3.0
 """How long an inspection runs."""
@@ -31,23 +34,31 @@ class HostRule:
 
     at: float | None
     rule: Rule
+    cuts_off: bool = False
+    """Instead, a change takes them away (RVT-8)."""
 
 
 def parse_host_rule(text: str) -> HostRule | None:
-    """Parse `key=pattern,...:already_right` or `...:drift=SECONDS`. Return None for any other outcome."""
+    """Parse `key=pattern,...:already_right`, `...:drift=SECONDS` or `...:cut_off`. Return None for another outcome."""
     found = _FORM.fullmatch(text)
     if found is None:
         return None
     match, drifts, rest = found[1], found[2] == "drift", found[3]
-    if others := sorted(set(re.findall(r"(?:^|,)(\w+)=", match)).difference(_KEYS)):
-        raise ValueError(f"rule {text!r}: {others[0]!r} is not one of {', '.join(_KEYS)}")
+    cuts_off = found[2] == "cut_off"
+    allowed = (*_KEYS, "stage") if cuts_off else _KEYS
+    if others := sorted(set(re.findall(r"(?:^|,)(\w+)=", match)).difference(allowed)):
+        raise ValueError(f"rule {text!r}: {others[0]!r} is not one of {', '.join(allowed)}")
+    if cuts_off and rest.startswith("="):
+        raise ValueError(f"rule {text!r}: write cut_off without a value; revertAfter decides when the node returns")
     if drifts != bool(re.match("=[^,]", rest)):
         raise ValueError(f"rule {text!r}: write already_right without a value, or drift=SECONDS after the start")
     try:
         rule = parse_rule(f"{match}:hang{rest}")
     except ValueError as error:
         raise ValueError(str(error).replace(repr(f"{match}:hang{rest}"), repr(text))) from None
-    return HostRule(rule.outcome.seconds if drifts else None, replace(rule, text=text))
+    if cuts_off and rule.stage is None:
+        rule = replace(rule, stage=Stage.CONFIG.value)
+    return HostRule(rule.outcome.seconds if drifts else None, replace(rule, text=text), cuts_off)
 
 
 class SimulatedHosts:
@@ -64,7 +75,8 @@ class SimulatedHosts:
         defers_drift: bool = False,
     ) -> None:
         self._specs, self._now, self._defers_drift = specs, now, defers_drift
-        self._rules = [(each.at, RuleSet([each.rule])) for each in rules]
+        self._rules = [(each.at, RuleSet([each.rule])) for each in rules if not each.cuts_off]
+        self._cut_off = RuleSet([each.rule for each in rules if each.cuts_off])
         self._outcomes: dict[tuple[str, str], NodeOutcome] = {}
         self._right: dict[tuple[Place, str], bool] = {}
         self._drifts: dict[Place, set[float]] = {}
@@ -129,6 +141,21 @@ class SimulatedHosts:
         self.memory.write(place, package.host)
         return None
 
+    def cuts_off(self, step: Step) -> bool:
+        """Whether the change of this container's stage takes the node away."""
+        return self._cut_off.decide(structs.replace(step, work=True)) is not None
+
+    def before_change(self, step: Step) -> Callable[[], None]:
+        """Return what restores the package's present state on the node."""
+        place = (step.cr, step.package, step.node)
+        return partial(self.memory.write, place, self.memory.applied(place))
+
+    def items(self, step: Step) -> str:
+        """Name the items of the container's package."""
+        spec = self._specs.get(step.cr)
+        package = spec.packages.get(step.package) if spec else None
+        return ", ".join(settings_of(package.host)) if package and package.host else ""
+
     def preview(self, place: Place, version: str, host: Host) -> Outcome:
         """Return how the inspection of a declaration ends that need not be applied to the cluster (INS-3)."""
         self._apply_rules(place, version)
@@ -166,7 +193,8 @@ class SimulatedHosts:
 
     def never_applied(self) -> list[str]:
         """Return the text of each rule that matched no package with `driftDetection` or `IfNeeded`."""
-        return [rule.text for _, rules in self._rules for rule in rules.never_applied()]
+        sets = (*(rules for _, rules in self._rules), self._cut_off)
+        return [rule.text for rules in sets for rule in rules.never_applied()]
 
     def warnings(self) -> Iterator[str]:
         """Yield a line for each package that is left with drift."""

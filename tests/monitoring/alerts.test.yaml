@@ -60,6 +60,18 @@ tests:
             exp_annotations:
               summary: "NodeWright gpu has erroring nodes: 3"
               runbook: docs/alerts.md#nodewrightnodeserroring
+  - name: a reverted node alerts after a minute
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_package_reverted_count{nodewright_name="gpu",package_name="tuning"}', values: "2x5"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: NodeWrightNodesReverted
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: gpu, package_name: tuning}
+            exp_annotations:
+              summary: "Nodes have reverted package tuning of NodeWright gpu: 2"
+              runbook: docs/alerts.md#nodewrightnodesreverted
   - name: a blocked drain alerts after half an hour
     interval: 1m
     input_series:

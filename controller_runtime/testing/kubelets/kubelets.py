@@ -119,6 +119,10 @@ class Kubelets:
         """The current rules for the behaviour of containers. Change them with `set_rules`."""
         return self._rules.rules
 
+    def machine(self, name: str) -> SimulatedNode | None:
+        """Return the state of a node's machine, or None if the node is not simulated. Do not modify it."""
+        return self._nodes.get(name)
+
     def never_applied(self) -> list[Rule]:
         """Return the current rules that have not been applied to any pod or container yet."""
         return self._rules.never_applied()

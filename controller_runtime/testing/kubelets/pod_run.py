@@ -256,6 +256,8 @@ class PodRun:
             work=name.endswith("-check") if labels.stage == INSPECT else name == self._work,
             first=first,
             reboots=run is not None and self._reboots(run),
+            arguments=() if run is None else run.spec.args,
+            variables=() if run is None else tuple((each.name, each.value) for each in run.spec.env),
         )
 
     def _acknowledge(self, now: float) -> None:

@@ -29,6 +29,13 @@ class VolumeMount(msgspec.Struct, frozen=True, gc=False):
     name: str
 
 
+class Variable(msgspec.Struct, frozen=True, gc=False):
+    """A container's environment variable. One with `valueFrom` is empty."""
+
+    name: str
+    value: str = ""
+
+
 class Container(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     """A container of the spec."""
 
@@ -36,6 +43,7 @@ class Container(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     image: str = ""
     args: tuple[str, ...] = ()
     volume_mounts: tuple[VolumeMount, ...] = ()
+    env: tuple[Variable, ...] = ()
 
 
 class ConfigMapVolume(msgspec.Struct, frozen=True, gc=False, rename="camel"):

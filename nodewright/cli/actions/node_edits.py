@@ -185,6 +185,8 @@ def readable(node: Node, cr: str) -> NodeState:
 
 def uninstall_given_up(known: Known | None, entry: Entry) -> str | None:
     """Return a warning if removing this entry would skip the package's uninstall, or else None (INT-15a)."""
+    if entry.is_reverted and entry.stage.is_uninstall:
+        return None  # the entry stays (RVT-7)
     if entry.stage.is_uninstall:
         return (
             f"{entry.key} will count as uninstalled, and its {entry.stage.value} stage is abandoned; "

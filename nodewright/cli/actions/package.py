@@ -115,7 +115,7 @@ def _job_of(entry: Entry, node: Node, jobs: Sequence[Job]) -> str | None:
     here = [
         (job, claim) for job in jobs if (claim := claim_of(job)) is not None and claim.node == node_label(node.name)
     ]
-    at_stage = [(job, claim) for job, claim in here if claim.stage is entry.stage]
+    at_stage = [(job, claim) for job, claim in here if claim.stage is entry.stage and not claim.confirms]
     if entry.run:
         return next((job.metadata.name for job, claim in at_stage if claim.run == entry.run), None)
     label = package_label(entry.name, entry.version)
@@ -215,6 +215,8 @@ def _effect(cr: Known, entry: Entry, stage: Stage | None) -> str:
         if rerun_entries.is_to_go(cr, entry.name):
             return f"{entry.key} is marked for uninstall, so the uninstall restarts and {stage.value} does not run"
         return f"{entry.key} runs again from {stage.value}"
+    if entry.is_reverted and entry.stage.is_uninstall:
+        return f"the uninstall of {entry.key} runs again"
     start = "upgrade" if rerun_entries.unfinished_stage(entry) is Stage.UPGRADE else "the beginning"
     return node_edits.uninstall_given_up(cr, entry) or f"{entry.key} runs again from {start}"
 

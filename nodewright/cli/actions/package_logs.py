@@ -283,7 +283,7 @@ async def _is_over(
         for job in (await _jobs(session, namespace, wanted) if going else ())
         if (claim := claim_of(job)) is not None and (job.condition("Failed") or job.condition("FailureTarget"))
     }
-    return all(entry.run in failed for entry in going)
+    return all(entry.is_reverted or entry.run in failed for entry in going)
 
 
 async def _jobs(session: Session, namespace: str, wanted: Wanted) -> list[Job]:

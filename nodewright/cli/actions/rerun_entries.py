@@ -19,6 +19,8 @@ def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force
     An entry is kept in three cases, because the operator would otherwise lose information: an upgrade is unfinished,
     the user passed `--force`, or a package with `uninstall.enabled` is installed on the host.
     """
+    if reverted := [entry for entry in entries if entry.is_reverted and entry.stage.is_uninstall]:
+        return [msgspec.structs.replace(each, state=State.IN_PROGRESS, run="") for each in reverted]  # RVT-7
     package = known.spec.packages.get(name)
     if package is None or is_to_go(known, name) or any(entry.stage.is_uninstall for entry in entries):
         return []

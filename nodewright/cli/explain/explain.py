@@ -15,6 +15,7 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight, look, seconds_of, takeover_reason
 from nodewright.cli.explain.at_work import leaderless
 from nodewright.cli.explain.batch_members import NOBODY, Members, members_of, release_by
+from nodewright.cli.explain.cut_off import with_cut_off
 from nodewright.cli.explain.earlier_versions import EARLIER_VERSIONS, earlier_versions
 from nodewright.cli.explain.held import Held, then_of
 from nodewright.cli.explain.host_warnings import HOST_WARNINGS, host_warnings
@@ -204,8 +205,9 @@ def _held(
             return _without_operator(sight, name, outcome.status.value, silent, since)
         command = f"kubectl nodewright node status {name} --nodewright {cr.name} -o wide"
         return Held(name, outcome.status.value, DUE, _due(outcome), _NOW, since, command)
-    command = command_for(reason, cr=cr.name, node=name, package=package)
     since = since_of(sight, cr, name, reason)
+    reason = with_cut_off(reason, cr, outcome)
+    command = command_for(reason, cr=cr.name, node=name, package=package)
     release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends by itself")
     then = then_for(reason, cr=cr.name, node=name, package=package, namespace=sight.stores.namespace)
     return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then)

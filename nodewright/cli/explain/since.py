@@ -87,6 +87,7 @@ def _waits_since(sight: Sight, cr: CR, name: str, reason: Reason | None) -> floa
         "Running",
         "AwaitingReboot",
         "StageFailed",
+        "Reverted",
         "RetryBackoff",
         "StageOverdue",
     ):

@@ -310,7 +310,7 @@ def _kept_spans(
             strays += 1
             continue
         own = by_job.get(job.metadata.uid, [])
-        found = list(_spans(job, own, cr.name, node, claim.stage.value))
+        found = list(_spans(job, own, cr.name, node, job.metadata.labels[keys.LABEL_STAGE]))
         failed = [span for span in found if span.failed]
         omitted = max(0, job.status.failed - len(failed))
         lost += omitted

@@ -53,6 +53,7 @@ _FAMILIES: Final = (
     _Family("package_state_count", (*_PACKAGE, "state"), "Nodes on which the package is in each state."),
     _Family("package_stage_count", (*_PACKAGE, "stage"), "Nodes on which the package is at each stage."),
     _Family("package_restarts_count", _PACKAGE, "Failed attempts at the package's current stage, summed over nodes."),
+    _Family("package_reverted_count", _PACKAGE, "Nodes whose host has reverted the package's change."),
     _Family("rollout_matched_nodes", _COMPARTMENT, "Nodes in the compartment."),
     _Family("rollout_ceiling", _COMPARTMENT, "Maximum number of nodes that the compartment may change at a time."),
     _Family("rollout_in_progress", _COMPARTMENT, "Nodes in progress in the compartment."),
@@ -214,7 +215,7 @@ def _package_samples(published: Mapping[str, Any]) -> _Samples:
     wanted = _versions(published.get("packageList") or "")
     # Even across 5,000 nodes few entries differ, so count first and then examine each distinct one.
     seen = Counter(
-        (key, str(entry.get("stage")), str(entry.get("state")), str(entry.get("restarts")))
+        (key, str(entry.get("stage")), str(entry.get("state")), str(entry.get("restarts")), "reverted" in entry)
         for entries in (published.get("nodeState") or {}).values()
         for key, entry in entries.items()
         if type(entry) is dict  # a status that is republished unchanged may contain user edits (LIF-1)
@@ -222,12 +223,15 @@ def _package_samples(published: Mapping[str, Any]) -> _Samples:
     states: Counter[tuple[str, str, str]] = Counter()
     stages: Counter[tuple[str, str, str]] = Counter()
     restarts: dict[tuple[str, str], int] = dict.fromkeys(wanted.items(), 0)
-    for (key, stage, state, failures), nodes in seen.items():
+    reverted: Counter[tuple[str, str]] = Counter()
+    for (key, stage, state, failures, was_reverted), nodes in seen.items():
         name, _, version = key.partition("|")
         if name not in wanted or (state == State.UNKNOWN and version != wanted[name]):
             continue
         states[name, version, state] += nodes
         stages[name, version, stage] += nodes
+        if was_reverted and state == State.ERRORING:
+            reverted[name, version] += nodes
         restarts[name, version] = restarts.get((name, version), 0) + (
             nodes * int(failures) if failures.isdecimal() else 0
         )
@@ -236,6 +240,7 @@ def _package_samples(published: Mapping[str, Any]) -> _Samples:
         "package_state_count": _PerPackage(packages, _STATES, states),
         "package_stage_count": _PerPackage(packages, _STAGES, stages),
         "package_restarts_count": [(package, restarts[package]) for package in packages],
+        "package_reverted_count": [(package, reverted[package]) for package in packages],
     }
 
 

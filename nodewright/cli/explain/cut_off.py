@@ -1,0 +1,53 @@
+"""Explains a node that stopped responding during the change of a host package (RVT-9)."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from nodewright.agent.declared.ledger import DIRECTORY
+from nodewright.api.durations import SECOND, format_duration
+from nodewright.engine.node.unresponsive import WAY_OUT, is_ready
+from nodewright.model.node_state import Entry, Stage, State
+from nodewright.model.outcome import NodeOutcome
+from nodewright.model.reason import Code, Reason
+from nodewright.model.snapshot import CR
+
+_NEED_A_KUBELET: Final = frozenset({
+    Code.RUNNING, Code.STAGE_FAILED, Code.NEVER_ACKNOWLEDGED, Code.UNRESPONSIVE, Code.OVERDUE, Code.JOB_NOT_DELETED,
+    Code.MERGED_INTERRUPT, Code.INTERRUPT_RUNNING,
+})  # fmt: skip
+
+
+def with_cut_off(reason: Reason, cr: CR, outcome: NodeOutcome) -> Reason:
+    """Add to the reason that the node is NotReady, and how it comes back."""
+    node, packages = outcome.plan.node, cr.spec.packages if cr.spec else {}
+    if reason.code not in _NEED_A_KUBELET or is_ready(node):
+        return reason
+    changing = [
+        (entry, package)
+        for entry in outcome.entries.values()
+        if (package := packages.get(entry.name)) is not None and package.host is not None and _is_changing(entry)
+    ]
+    if not changing:
+        return reason
+    entry, package = max(changing, key=lambda each: bool(each[0].unconfirmed))
+    if entry.unconfirmed and package.revert_after_seconds:
+        time = format_duration(round(package.revert_after_seconds * SECOND))
+        release = f"the node is Ready again. If the change has cut it off, the host reverts it by itself within {time}"
+    else:
+        release = (
+            "the node is Ready again. If the change has cut it off, log in to the host, restore the files of package "
+            f"{entry.name} (ledger.json in {DIRECTORY}/host lists them; their originals are beside it), remove "
+            f"{DIRECTORY}-boot, and restart the service or the host. With revertAfter, a host does this by itself. "
+            f"Otherwise {WAY_OUT}"
+        )
+    text = f"the node is NotReady; {reason.text}"
+    return replace(
+        reason, text=text, release=release, command=f"kubectl describe node {node.name}", job="", rerun=False
+    )
+
+
+def _is_changing(entry: Entry) -> bool:
+    if entry.stage in (Stage.APPLY, Stage.UPGRADE) or not entry.run or entry.is_reverted:
+        return False
+    return entry.state not in (State.COMPLETE, State.UNKNOWN) or entry.interrupt_pending or bool(entry.config_keys)

@@ -1,0 +1,42 @@
+"""What `explain` and the metrics say about a node that is cut off or reverted."""
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from nodewright.cli.explain.cut_off import with_cut_off
+from nodewright.model.node_plan import NodePlan
+from nodewright.model.node_state import Entry, Stage, State
+from nodewright.model.objects import Condition, Node, NodeStatus, ObjectMeta
+from nodewright.model.outcome import NodeOutcome
+from nodewright.model.reason import Code, Reason
+from nodewright.operator.reporting.rollout_metrics import DomainMetrics
+from tests.unit.host.test_jobs import SYSCTL, cr_of
+
+RUNNING = Reason(Code.RUNNING, "package tuning is running interrupt")
+
+
+@pytest.mark.parametrize(
+    ("ready", "change", "advice"),
+    [("True", "", ""), ("Unknown", "", "restore the files of package tuning"), ("False", "a", "by itself within 5m")],
+)
+def test_explain_names_a_node_that_is_not_ready_and_how_it_comes_back(ready, change, advice):
+    """RVT-9"""
+    node = Node(metadata=ObjectMeta(name="n"), status=NodeStatus(conditions=(Condition("Ready", ready),)))
+    entry = Entry(
+        name="tuning", version="1.0.0", stage=Stage.INTERRUPT, state=State.IN_PROGRESS, run="r", unconfirmed=change
+    )
+    outcome = NodeOutcome(NodePlan(node), {entry.key: entry}, "in_progress", RUNNING, None)
+    found = with_cut_off(RUNNING, cr_of(SYSCTL, revertAfter="5m" if change else None), outcome)
+    assert ("NotReady" in found.text, advice in found.release) == (bool(advice), True)
+
+
+def test_the_metric_counts_reverted_nodes_until_they_are_edited_or_rerun():
+    """RVT-6"""
+    registry = CollectorRegistry()
+    states = {"a": "erroring", "b": "erroring", "c": "in_progress"}
+    nodes = {name: {"os|1.0.0": {"stage": "config", "state": each, "reverted": "x"}} for name, each in states.items()}
+    DomainMetrics(registry, publish_legacy=False).publish(
+        "demo", {"packageList": "os:1.0.0", "nodeState": nodes}, strategies={}
+    )
+    labels = {"nodewright_name": "demo", "package_name": "os", "package_version": "1.0.0"}
+    assert registry.get_sample_value("nodewright_package_reverted_count", labels) == 2
