@@ -8,6 +8,7 @@ and `shrink`.
 import asyncio
 import contextlib
 import random
+from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from functools import partial
@@ -61,6 +62,7 @@ class Report:
     """Virtual."""
     writes: int = 0
     history: list[str] = field(default_factory=list)
+    exemptions: Counter[str] = field(default_factory=Counter)
 
     @property
     def failed(self) -> bool:

@@ -14,7 +14,7 @@ import logging
 import os
 import re
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import asdict
 from itertools import chain, groupby
@@ -48,12 +48,13 @@ def main() -> int:
         parser.error("no history matches; a cell looks like plain/rebooting/taint")
     logging.disable(logging.CRITICAL)
     gc.set_threshold(*THRESHOLDS)
-    kinds, failed = defaultdict(list), 0
+    kinds, failed, excused = defaultdict(list), 0, Counter()
     bug = PLANTS[arguments.plant].bug if arguments.plant else contextlib.nullcontext
     with bug(), get_context("fork").Pool(arguments.processes) as pool:
         rows = [list(row) for _, row in groupby(names, _row)]
         for count, report in enumerate(chain.from_iterable(pool.imap(_play, rows)), start=1):
             name, failed = names[count - 1], failed + report.failed
+            excused.update(report.exemptions.keys())
             if count % 25 == 0:
                 print(f"played {count} of {len(names)}, up to {name}", file=sys.stderr)
             if len(names) == 1 or (arguments.tell and report.failed):
@@ -63,6 +64,8 @@ def main() -> int:
                 kinds[problem.partition(":")[0]].append(name)
     for kind, found in sorted(kinds.items()):
         print(f"{len(found):4} x {kind}: {' '.join(found[:6])}")
+    for exemption, count in sorted(excused.items()):
+        print(f"exemption {exemption} applied in {count} of {len(names)} histories")
     print(f"{failed} of {len(names)} histories failed ({sum(os.times()[:4]):.0f} s of CPU)")
     return 1 if failed else 0
 

@@ -2,7 +2,17 @@
 
 from typing import Any
 
-from tests.simulation.combined.scenario import MAIN, Combined, Spec, driver, health, kernel, nodewright, windows
+from tests.simulation.combined.scenario import (
+    MAIN,
+    NEIGHBOURS,
+    Combined,
+    Spec,
+    driver,
+    health,
+    kernel,
+    nodewright,
+    windows,
+)
 
 _TOGETHER = {"racks": {"topology": {"key": "rack", "maxDomains": 1, "together": True}}}
 _ONE_AT_A_TIME = {"fleet": {"maxUnavailable": {"count": 1}}}
@@ -114,5 +124,19 @@ CASES = {
     "package-replaced-during-a-shutdown": _case(
         _gpu(1), _at("interrupt", "edit-replace-package", 15), traits={"n0": ["delayed-shutdown"]}
     ),
+    "tainted-and-replaced": _case(
+        _gpu(1, health=health("gpus", soak="2m")), harm={"effect": "taints-and-is-replaced", "version": "2.0.0"}
+    ),
+    "spot-reclaim-in-a-soak": _case(
+        _gpu(1, health=health("gpus", soak="6m", onHalt="Rollback")),
+        _at("soaking", "spot-reclaim", 40),
+        installed={"driver": driver("1.0.0")},
+        unattended=True,
+    ),
+    "quarantine-under-our-cordon": _case(
+        _gpu(1), _at("config", "quarantine", seconds=400), policies={"neighbours": NEIGHBOURS}
+    ),
+    "forced-sync-of-a-halt": _case(_gpu(1, health=health("gpus")), _at("failed", "forced-sync", 30), harm=_LOSES_GPUS),
+    "restore-of-a-halt": _case(_gpu(1, health=health("gpus")), _at("failed", "restore", 30), harm=_LOSES_GPUS),
     "drain-times-out": _case(_gpu(1, drainConfig={"timeout": "10s"}), _at("config", "pdb")),
 }

@@ -265,10 +265,7 @@ async def scale_down(world: "World", host: Host, seconds: float) -> None:
 
 @event
 async def scale_up(world: "World", host: Host, seconds: float) -> None:
-    name, rollout = f"n{next(world.node_numbers)}", world.record.rollouts.get(MAIN)
-    await world.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
-    world.disturb(world.record.hosts[name])
-    world.machines.furnish(world.record.hosts[name])
+    await world.add_node()
 
 
 async def _drift(item: str, world: "World", host: Host, seconds: float) -> None:

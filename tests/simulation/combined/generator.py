@@ -7,12 +7,14 @@ from dataclasses import replace
 from random import Random
 
 from tests.simulation import scenario as faults
+from tests.simulation.combined import neighbours  # noqa: F401 - it adds its events
 from tests.simulation.combined.events import DRIFTS, EVENTS, LONG
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.scenario import (
     BEGIN,
     CHECKS,
     MAIN,
+    NEIGHBOURS,
     Combined,
     Spec,
     declared,
@@ -30,6 +32,10 @@ from tests.simulation.combined.user import REMEDIES
 HARMLESS = (
     "scale-up",
     "scale-down",
+    "spot-reclaim",
+    "empty-nodes-removed",
+    "driver-upgrade",
+    "restore",
     "node-deleted",
     "busy",
     "hook-denies",
@@ -216,8 +222,13 @@ def _rollbacks(rnd: Random, scenario: Combined) -> None:
         scenario.happenings.insert(0, {"moment": moment, "at": round(rnd.uniform(0.1, 40), 2), "do": "rollback"})
 
 
+def _neighbours(rnd: Random, scenario: Combined) -> None:
+    if rnd.random() < 0.2:
+        scenario.policies["neighbours"] = NEIGHBOURS
+
+
 FEATURES = (
     _packages, _other_nodewrights, _budgets, _maintenance, _windows, _pacing, _health, _hooks, _workloads, _fleet,
-    _harm, _events, _operator_faults, _rollbacks, _inspections,
+    _harm, _events, _operator_faults, _rollbacks, _inspections, _neighbours,
 )  # fmt: skip
 """Each adds to the scenario, or returns a changed copy."""

@@ -39,6 +39,7 @@ HARMS = {
     "dies": "stage=interrupt:never_boot",
     "dies-and-is-replaced": "stage=interrupt:never_boot",
     "taints": "",
+    "taints-and-is-replaced": "",
     "unlabels": "",
     "gpus": "",
     "gpus-under-load": "",
@@ -88,7 +89,7 @@ class Machines(Ledger):
         self._report(host)
         self.schedule(host)
         if self._has(host.name, "slow-registry"):
-            host.disturbed_at = self._record.now  # WRK-2: other nodes do not wait for a pull that has failed
+            host.slow_pull = True
         if self._has(host.name, "plugin-down"):
             self._status(host, {"allocatable": {GPU: "0"}})
 
@@ -243,6 +244,23 @@ class Machines(Ledger):
         """The node has run workloads for a while."""
         if self._effect(host) == "gpus-under-load" and host.serves:
             self._sicken(host, "gpus")
+        if self._effect(host) == "taints-and-is-replaced" and host.serves and host.gone_at is None:
+            self._world.meanwhile(self._taint_and_replace(host))
+
+    async def _taint_and_replace(self, host: Host) -> None:
+        """A health agent taints the node. Node repair deletes it while it is Ready, and another one joins."""
+        world = self._world
+        world.act(f"a health agent taints {host.name}")
+        world.disturb(host)
+        self._harmed.add(host)
+        self._hand.taint(host.name, "NoSchedule")
+        host.sign_since = self._record.now
+        await asyncio.sleep(30)
+        if host in self._harmed and host.gone_at is None:
+            world.act(f"node repair replaces {host.name}")
+            await world.kubelets.delete_node(host.name)
+            if len(self._record.hosts) < 2 * len(world.scenario.nodes):
+                await world.add_node()
 
     def set_label(self, host: Host, *, present: bool) -> None:
         host.lost_labels = {} if present else POOL
@@ -259,6 +277,7 @@ class Machines(Ledger):
         self._report(host)
         if host in self._harmed:
             self._harmed.remove(host)
+            host.sign_since = None
             self._hand.untaint(host.name)
             self.set_label(host, present=True)
 

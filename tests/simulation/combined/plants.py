@@ -152,5 +152,7 @@ PLANTS = {
         "RBK-4 needless-drain",
         _wrapped(Rollback, "uninstalls", lambda _, self, entry: entry.version == "2.0.0" or entry.stage.is_uninstall),
     ),
+    "order-ignored": Plant("case/racks-behind-a-predecessor", "ROL-17 order", _returns(Turn, "_is_pending", False)),
+    "always-yields": Plant("plain/config/predecessor", "ROL-17 order", _returns(Turn, "yields", True)),
     "stale-cache": Plant("plain/apply/predecessor", "cache ", _wrapped(Engine, "_turn", _keeps_the_first_predecessors)),
 }

@@ -25,6 +25,19 @@ HOOKS = {
     "alerts": {"when": "BeforeBatch", "endpoint": "prometheus", "query": "ALERTS"},
     "probe": {"when": "Health", "endpoint": "desk"},
 }
+NEIGHBOURS = {
+    "otherControllers": {
+        "holds": [
+            {"name": "nvsentinel", "annotation": "quarantineHealthEvent"},
+            {
+                "name": "gpu-operator",
+                "label": "nvidia.com/gpu-driver-upgrade-state",
+                "values": ["pod-restart-required"],
+            },
+        ],
+        "labelsDuringChange": {"k8saas.nvidia.com/ManagedByNVSentinel": "false"},
+    }
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,6 +10,7 @@ in `live` it does not. In `repair` the driver stays, and every node has drifted.
 
 from dataclasses import replace
 
+from tests.simulation.combined import neighbours  # noqa: F401 - it adds its events
 from tests.simulation.combined.events import DRIFTS, EVENTS
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.scenario import (

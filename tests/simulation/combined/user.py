@@ -153,6 +153,7 @@ class User:
         for host in self._record.nodes():
             if host.name in words:
                 self._world.disturb(host)
+                host.accepted |= "accept" in words
                 host.rerun |= "rerun" in words or "reset" in words
                 if "accept" in words and rollout.name in host.changes:
                     host.changes[rollout.name].accepted = True

@@ -72,6 +72,7 @@ class CombinedWorld(World):
     def __init__(self, scenario: Combined, report: Report, *, stop_early: bool) -> None:
         super().__init__(replace(scenario, settings=SETTINGS | scenario.settings), report, stop_early=stop_early)
         self.record = Record(self.loop.time, self._config_of, self._stored_packages, deployment_policy={})
+        self.record.exemptions = report.exemptions
         self.observer = Observer(self.record, self.note, self.complain)
         self.machines, self.kubectl, self.user = Machines(self), Kubectl(self), User(self)
         self.host_agents = Agents(self)
@@ -244,6 +245,12 @@ class CombinedWorld(World):
         self.start(work, "event")
         self._events.append(self._jobs[-1])
 
+    async def add_node(self) -> None:
+        name, rollout = f"n{next(self.node_numbers)}", self.record.rollouts.get(MAIN)
+        await self.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
+        self.disturb(self.record.hosts[name])
+        self.machines.furnish(self.record.hosts[name])
+
     def reach(self, moment: str, host: Host) -> None:
         if (awaited := self._awaited.pop(moment, None)) is not None and not awaited.done():
             awaited.set_result(host)
@@ -319,7 +326,7 @@ class CombinedWorld(World):
 
     def _stored_packages(self, cr: str, number: int) -> Spec:
         stored = self.hand.ask("GET", CONTROLLER_REVISION.path())["items"]
-        own = (each for each in stored if each["metadata"]["ownerReferences"][0]["name"] == cr)
+        own = (each for each in stored if each["metadata"]["labels"][f"{KEY}/name"] == cr)
         return next(each["data"]["packages"] for each in own if each["revision"] == number)
 
     async def _hook_response(self, endpoint: object, message: Any) -> Response:

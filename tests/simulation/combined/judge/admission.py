@@ -58,8 +58,10 @@ class Admission(Check):
         is_changed = any(
             each.begun_at and not self.record.rollouts[cr].released(host) for cr, each in host.changes.items()
         )
-        is_down = host.cordoned or not host.ready or host.being_removed or (host.tainted and is_changed)
-        return is_down and self.record.known(max(host.serving_changed_at, host.disturbed_at))
+        is_down = (
+            host.cordoned or not host.ready or host.being_removed or host.held_since or (host.tainted and is_changed)
+        )
+        return bool(is_down) and self.record.known(max(host.serving_changed_at, host.disturbed_at))
 
     def _domains(self, start: Start, topology: Spec, others: list[Host]) -> Problems:
         record, own = self.record, start.host.labels[topology["key"]]
@@ -70,9 +72,11 @@ class Admission(Check):
         if own not in domains and len(domains) >= topology["maxDomains"]:
             yield f"GUA-2 domains: {start} in {own}, although {', '.join(sorted(domains))} must finish first"
         first = self._domain_started_at.setdefault((start.rollout, start.rollout.revised_at, own), record.now)
-        is_calm = record.acted_at <= first and all(each.disturbed_at == NEVER for each in record.hosts.values())
+        domain = [each for each in record.hosts.values() if each.labels[topology["key"]] == own]
         was_closed = any(closed(record.policies.values(), at) for at in range(int(first), int(record.now), 30))
-        if topology.get("together") and is_calm and not was_closed and record.known(first, after=20):
+        if not (topology.get("together") and record.known(first, after=20)) or record.is_excused(*domain):
+            return
+        if not (record.excuses("later-event", record.acted_at > first) or record.excuses("closed-time", was_closed)):
             yield f"GUA-2 together: {start} {record.now - first:.0f} s after the first node of {own}"
 
     def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:

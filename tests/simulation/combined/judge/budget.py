@@ -30,7 +30,11 @@ class Budget(Check):
         if change.started_at < self.record.regrouped_at or not self.record.sees(host.disturbed_at):
             return ""
         if change.begun_at is None:
-            is_draining = host.cordoned_by(rollout.name) and host.ready and not (host.tainted or host.lost_labels)
+            is_draining = (
+                host.cordoned_by(rollout.name)
+                and host.ready
+                and not (host.tainted or host.lost_labels or host.held_since)
+            )
             return "draining" if is_draining else ""
         if host.lost_labels:
             is_rebooting = host.is_off and host.ready

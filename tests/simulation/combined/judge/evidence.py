@@ -19,7 +19,8 @@ class Evidence(Check):
         yield from self._healthy(rollout, host, "complete")
         soaks = host.had_ordinary(change) and change.ran_at > rollout.edited_at
         soaked = self.record.now - (change.back_at or change.ran_at)
-        if soaks and soaked < seconds(rollout.health.get("soak", "0s")) - 1 and not self.record.outages:
+        is_early = soaks and soaked < seconds(rollout.health.get("soak", "0s")) - 1
+        if is_early and not self.record.excuses("outage", self.record.outages):
             yield f"GUA-4 unsoaked: {host.name} is complete after {soaked:.0f} s in service"
 
     def _needs_proof(self, rollout: Rollout, host: Host, change: Change) -> bool:

@@ -31,7 +31,9 @@ class Failures(Check):
         if host.gone_at is not None:
             was_watched = not any(start - SLACK < host.gone_at < end for start, end in record.outages)
             was_dead = record.known(ailments.get("ready"), at=host.gone_at)
-            return was_watched and was_dead and not host.being_removed
+            return (was_watched and was_dead and not host.being_removed) or (
+                was_watched and host.sign_since is not None
+            )
         if rollout.paused or host.being_removed:
             return False
         if host.reported(rollout.name) == "erroring" and (change.failed_stage or ailments) and not host.running:

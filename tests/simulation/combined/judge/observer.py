@@ -12,12 +12,26 @@ from tests.simulation.combined.judge.budget import Budget
 from tests.simulation.combined.judge.check import Start
 from tests.simulation.combined.judge.evidence import Evidence
 from tests.simulation.combined.judge.failures import Failures
+from tests.simulation.combined.judge.neighbours import Neighbours
+from tests.simulation.combined.judge.order import Order
 from tests.simulation.combined.judge.reasons import Reasons
 from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
 from tests.simulation.combined.judge.rollbacks import Rollbacks, in_effect
 from tests.simulation.combined.judge.stranding import Stranding
 
-CHECKS = (Budget, Admission, BadChanges, Evidence, Approvals, Stranding, Reasons, Rollbacks, Failures)
+CHECKS = (
+    Budget,
+    Admission,
+    BadChanges,
+    Evidence,
+    Approvals,
+    Stranding,
+    Reasons,
+    Rollbacks,
+    Order,
+    Neighbours,
+    Failures,
+)
 _SHOWN = ("Ready", "Stalled", "Waiting", "DeletionBlocked", "RolledBack")
 
 
@@ -49,7 +63,7 @@ class Observer:
             for host in record.hosts.values():
                 host.changes.pop(name, None)
             return
-        rollout = record.rollouts.setdefault(name, Rollout(name, {"packages": {}}))
+        rollout = record.rollouts.setdefault(name, Rollout(name, {"packages": {}}, created_at=record.now))
         paused = any(stored.metadata.annotations.get(f"{KEY}/{key}") == "true" for key in ("pause", "disable"))
         rollout.manifest = spec(stored)
         self._follow_rollback(rollout, stored.metadata.annotations)
@@ -95,6 +109,8 @@ class Observer:
             host.serving_changed_at = record.now
         if host.cordoned != before.cordoned:
             host.active_at, host.uncordoned_by_operator = record.now, by_operator
+        if not any(map(before.cordoned_by, record.rollouts)) and any(map(host.cordoned_by, record.rollouts)):
+            host.cordoned_at = record.now
         if host.ready:
             host.ailments.pop("ready", None)
         else:

@@ -84,6 +84,10 @@ class Reasons(Check):
                 return record.alerts_since is not None or any("hook" in each.obstacles for each in record.nodes())
             case "HealthCheckFailed" | "StageFailed":
                 return host.disturbed_at > NEVER
+            case "HeldByController":
+                return host.held_since is not None
+            case "NodeBeingRemoved":
+                return host.being_removed
             case "Predecessor":
                 return len(record.rollouts) > 1
             case "Verifying" | "Soaking":

@@ -4,6 +4,7 @@ Times are virtual seconds. Of the operator's annotations, only `cordon_<name>` a
 """
 
 import math
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -13,7 +14,7 @@ from tests.faults.reading import KEY, ignored, is_ready
 NEVER = -math.inf
 REACTION = 4.0
 """An undisturbed operator knows of a change after this long."""
-REMOVAL_TAINTS = ("karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler")
+REMOVAL_TAINTS = ("karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler", "aws-node-termination-handler/spot-itn")
 Spec = dict[str, Any]
 
 
@@ -114,6 +115,15 @@ class Host:
     """When a person, other software or a bad package last did something to it."""
     rerun: bool = False
     was_busy: bool = False
+    accepted: bool = False
+    slow_pull: bool = False
+    """Its first pull fails, and other nodes do not wait for it (WRK-2)."""
+    cordoned_at: float = NEVER
+    """When the operator last added the first cordon."""
+    held_since: float | None = None
+    was_sound_at_notice: bool = False
+    sign_since: float | None = None
+    """Since when it has had a taint that the change caused. It is removed for that."""
 
     @property
     def labels(self) -> dict[str, str]:
@@ -140,13 +150,19 @@ class Host:
         return any(each.key in REMOVAL_TAINTS for each in self.node.spec.taints)
 
     @property
+    def serves_apart_from_notice(self) -> bool:
+        taints = (each for each in self.node.spec.taints if each.key not in REMOVAL_TAINTS)
+        return self.ready and not (self.cordoned or self.lost_labels or self.held_since or any(taints))
+
+    @property
     def serves(self) -> bool:
         return self.ready and not (self.cordoned or self.tainted or self.is_new)
 
     @property
     def workable(self) -> bool:
         """Whether nothing about the node itself keeps the operator from working on it."""
-        return self.ready and not (self.is_off or self.tainted or self.ignored or self.lost_labels or self.obstacles)
+        is_shut = self.tainted or self.ignored or self.lost_labels or self.held_since
+        return self.ready and not (self.is_off or is_shut or self.obstacles)
 
     def cordoned_by(self, cr: str) -> bool:
         return self.cordoned and f"{KEY}/cordon_{cr}" in self.node.metadata.annotations
@@ -184,6 +200,11 @@ class Rollout:
     withdrawn: Spec = field(default_factory=dict)
     """The packages that are rolled back, as the manifest has them."""
     requests: str = ""
+    created_at: float = NEVER
+
+    @property
+    def rank(self) -> tuple[int, str]:
+        return self.spec.get("priority", 200), self.name
 
     @property
     def differences(self) -> Spec:
@@ -264,6 +285,20 @@ class Record:
     """When anything but the operator and its Jobs last changed the cluster."""
     outages: list[tuple[float, float]] = field(default_factory=list)
     """When the operator was down, or its requests or watches failed."""
+    exemptions: Counter[str] = field(default_factory=Counter)
+    """How often each exemption has excused what a check would have reported."""
+
+    def excuses(self, exemption: str, applies: object) -> bool:
+        """Whether the exemption applies. Ask last, when the check would otherwise report a problem."""
+        if applies:
+            self.exemptions[exemption] += 1
+        return bool(applies)
+
+    def is_excused(self, *hosts: Host) -> bool:
+        """Whether one of these hosts has an excuse for being late."""
+        return self.excuses("disturbed-node", any(each.disturbed_at > NEVER for each in hosts)) or self.excuses(
+            "slow-pull", any(each.slow_pull for each in hosts)
+        )
 
     @property
     def now(self) -> float:

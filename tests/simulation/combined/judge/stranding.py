@@ -2,7 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems, names
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
 
 IDLE = 420.0
 """Longer than any verification, soak or reboot confirmation in these histories."""
@@ -44,7 +44,7 @@ class Stranding(Check):
             return
         is_closed = all(closed(policies, at) in ("freeze", "window") for at in (record.now, record.horizon(after=60)))
         is_settled = record.known(max(record.policies_edited_at, host.disturbed_at), after=60)
-        if is_closed and is_settled and not host.was_busy:
+        if is_closed and is_settled and not (host.held_since or record.excuses("was-busy", host.was_busy)):
             yield f"GUA-6 closing: {host.name} keeps the cordon of {rollout.name} in a closed time, without a stage"
 
     def _grows(self, host: Host) -> Problems:
@@ -94,12 +94,12 @@ class Stranding(Check):
             for each in record.peers(rollout, host)
             if each in passed_over
             and each not in self._reached[rollout]
-            and each.disturbed_at == NEVER
             and rollout.selects(each)
             and rollout.missing(each)
             and record.policies_of(each) == record.policies_of(host)
         ]
-        if waiting and host not in passed_over and host.disturbed_at == NEVER and not record.outages:
+        waiting = [each for each in waiting if host not in passed_over and not record.is_excused(each, host)]
+        if waiting and not record.excuses("outage", record.outages):
             yield f"GUA-6 superseded: {host.name} is changed again before {names(waiting)} had a turn"
 
     def ended(self) -> Problems:
