@@ -83,6 +83,11 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
         return not (self.completed or self.outcome)
 
     @property
+    def has_failed(self) -> bool:
+        """Whether the node stopped with a failure, and has not resumed."""
+        return self.outcome == "erroring"
+
+    @property
     def over(self) -> bool:
         """Whether the node is complete, so that its batch can be evaluated."""
         return self.completed
@@ -113,6 +118,11 @@ def pick_of(cr: str, node: Node) -> Pick | None:
         return pick
     was_cordoned = pick.disrupted or keys.cordon_key(cr) in annotations
     return msgspec.structs.replace(pick, claim=None) if was_cordoned else pick
+
+
+def is_unfinished(pick: Pick | None) -> TypeGuard[Pick]:
+    """Whether there is a pick, and its node has not completed."""
+    return pick is not None and not pick.over
 
 
 def is_possible(number: object) -> TypeGuard[int]:

@@ -17,7 +17,7 @@ from controller_runtime.cache.store import _number
 from controller_runtime.cache.tombstones import Tombstones
 from controller_runtime.election import Fence
 from nodewright.engine import constraints
-from nodewright.engine.node import facts, install_lane, job_views, recording, startable
+from nodewright.engine.node import evaluation, install_lane, job_views, recording, startable
 from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.job_views import JobView
 from nodewright.engine.node.progress import PackageFacts, Progress
@@ -226,7 +226,7 @@ def _serial_forgotten() -> AbstractContextManager[object]:
     def together(*arguments: Any, **options: Any) -> Any:
         return startable.startable_of(*arguments, **{**options, "serial": False})
 
-    return mock.patch.object(facts, "startable_of", together)
+    return mock.patch.object(evaluation, "startable_of", together)
 
 
 def _conditions_restamped() -> AbstractContextManager[object]:

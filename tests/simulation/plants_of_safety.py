@@ -10,7 +10,7 @@ from unittest import mock
 
 import msgspec
 
-from nodewright.engine.node import facts, version_changes
+from nodewright.engine.node import evaluation, version_changes
 from nodewright.engine.rollout import cohorts
 from nodewright.model.node_state import Entry, Stage
 
@@ -22,7 +22,7 @@ def _failed_frees_place() -> AbstractContextManager[object]:
 
 def _reboot_unconfirmed() -> AbstractContextManager[object]:
     """SAF-5: a reboot is over when the node is back, not when its Job has succeeded."""
-    return mock.patch.object(facts, "follow_reboots", lambda settings, node, entries, jobs, **_: jobs)
+    return mock.patch.object(evaluation, "follow_reboots", lambda settings, node, entries, jobs, **_: jobs)
 
 
 def _upgrade_without_apply() -> AbstractContextManager[object]:

@@ -21,13 +21,14 @@ from nodewright.engine.budgets.waits import Waits
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.pulls.state import IN_LINE
-from nodewright.engine.rollout.batch import Batch, Round
+from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
 from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.rollout.membership import Membership
 from nodewright.engine.rollout.predecessors import is_disabled, is_held, sort_key
+from nodewright.engine.rollout.round import Round
 from nodewright.model.demand import Group, Place, Precedence, Site, Want
-from nodewright.model.pick import Claim
+from nodewright.model.pick import Claim, is_unfinished
 from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.snapshot import Snapshot
 
@@ -128,7 +129,7 @@ class Admission:
         """
         decisions, changed = decided.decisions, {}
         for name, claim in self._claims.items():
-            if (pick := decisions[name].pick or self._facts[name].pick) is not None and not pick.over:
+            if is_unfinished(pick := decisions[name].pick or self._facts[name].pick):
                 changed[name] = structs.replace(decisions[name], pick=structs.replace(pick, claim=claim))
         for name in self._stopped:
             # Release the slot. Otherwise a predecessor's batch could wait for room that only its next batch frees.
@@ -399,7 +400,7 @@ class Admission:
 
         The result is empty for a new node, which has never served workloads (WIN-5).
         """
-        if node.may_be_new and (node.name in self._common.new or (node.is_member and node.pick and node.pick.new)):
+        if node.may_be_new and (node.name in self._common.new or node.joined_as_new):
             return ()
         return self._budgets.queue.site_of(self._budgets.scope, self._ledger, node)
 

@@ -125,7 +125,7 @@ def _continues(situation: Situation, node: NodeFacts) -> bool:
     """
     if node.pick is None or not node.is_member or not has_begun_disruption(situation.scope, node):
         return False
-    return node.pick.outcome != "erroring" or not is_disruptive(situation.scope, node)
+    return not node.pick.has_failed or not is_disruptive(situation.scope, node)
 
 
 def _closed_nodes(situation: Situation, policies: Sequence[Maintenance]) -> Iterator[tuple[NodeFacts, _Closure]]:
@@ -148,7 +148,7 @@ def _has_stages_left(node: NodeFacts) -> bool:
 
 
 def _is_new(situation: Situation, node: NodeFacts) -> bool:
-    return node.may_be_new and (node.name in situation.new or (node.is_member and bool(node.pick and node.pick.new)))
+    return node.may_be_new and (node.name in situation.new or node.joined_as_new)
 
 
 def _closure(situation: Situation, policies: Sequence[Maintenance], *, disruptive: bool) -> _Closure | None:

@@ -15,6 +15,7 @@ from nodewright.engine.node.reboots import follow_reboots
 from nodewright.engine.node.recording import record as evidence_recorded
 from nodewright.engine.node.stage_warnings import StageWarning, not_deleted
 from nodewright.engine.node.unresponsive import is_ready
+from nodewright.engine.rollout.membership import membership_by
 from nodewright.engine.rollout.rollout_state import is_published, is_void
 from nodewright.engine.writes.config_updates import unwritable
 from nodewright.engine.writes.foreign_configmaps import is_left
@@ -83,7 +84,7 @@ def _slots(cache: NodeCache, snapshot: Snapshot, rebooting: Container[str]) -> C
         if name in rebooting and (stored := _pick(cache.scope, record)) is not None:
             held[stored.compartment] += record.node.metadata.labels.get(keys.IGNORE_LABEL) != "true"
             continue
-        if pick is None or not pick.is_open or name in refused or not is_ready(record.node):
+        if pick is None or not membership_by(pick).holds_slot or name in refused or not is_ready(record.node):
             continue
         is_cordoned = record.node.metadata.annotations.get(cache.scope.keys.cordon) == "true"
         if name in snapshot.busy or is_cordoned or any(not job.finished for job in _own_jobs(snapshot, record)):

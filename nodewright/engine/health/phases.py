@@ -17,7 +17,8 @@ from nodewright.api.status import Status
 from nodewright.engine.disruption.cordon import release, takes
 from nodewright.engine.health.checks import Result, Verdict, hook_calls, is_new, run_checks
 from nodewright.engine.health.freshness import with_old_reports
-from nodewright.engine.node.facts import NodeFacts, with_health
+from nodewright.engine.node.evaluation import with_health
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import is_unconfirmed
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.engine.node.reboots import is_rebooting

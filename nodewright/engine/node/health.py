@@ -29,7 +29,7 @@ def follow_packages(scope: Scope, node: Node, pick: Pick | None, *, done: bool, 
     if pick is None or pick.over or not begun:
         return None  # it was complete before `health` was set
     # The pick shows that the node is still in its batch, so removing the annotation releases nothing (HLT-7a).
-    if pick.outcome == "erroring":
+    if pick.has_failed:
         return NodeHealth("", Phase.FAILED, failure=_STATE_LOST)
     return NodeHealth("", Phase.VERIFYING)
 

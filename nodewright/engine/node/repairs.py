@@ -13,7 +13,8 @@ from nodewright.api.nodewright import Package
 from nodewright.api.status import Stage, State, Status
 from nodewright.engine.node.config_changes import ConfigTarget
 from nodewright.engine.node.cr_scope import Scope
-from nodewright.engine.node.facts import NodeFacts, Outcome, evaluate
+from nodewright.engine.node.evaluation import evaluate
+from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.findings import boot_of, short_digest
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.model.inspection import Finding

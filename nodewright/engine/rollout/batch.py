@@ -6,12 +6,10 @@ the status. Each reconcile recomputes the batch, so a crash between two writes l
 """
 
 import heapq
-import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import takewhile
-from typing import Protocol
 
 import msgspec
 
@@ -23,73 +21,11 @@ from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
 from nodewright.engine.rollout.membership import Membership
-from nodewright.engine.rollout.out_of_service import budget_used_up, has_failed
-from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick, after
+from nodewright.engine.rollout.out_of_service import budget_used_up
+from nodewright.engine.rollout.round import Result, Round
+from nodewright.engine.rollout.slots import Slots, can_stop
+from nodewright.model.pick import Pick, after, is_unfinished
 from nodewright.model.reason import NEXT_PASS, Code, Reason
-
-
-@dataclass(frozen=True, slots=True)
-class Round:
-    """The inputs that all compartments of a NodeWright share in one reconcile.
-
-    - `hold` is the reason why no node may join a batch or resume after a failure, if there is one.
-    - `frozen` is True until a reset of the batch state is stored (ROL-15). No node joins or resumes meanwhile, and
-      nodes in progress keep their `Pick` unchanged.
-    - `most_picks` limits how many nodes one reconcile selects in a compartment without batches.
-    - `left` counts, by compartment, the deselected nodes in progress. They count against the budget until cleaned up.
-    - `new` are the nodes that have never served workloads (SAF-3a).
-    """
-
-    rollout: int
-    time: str
-    hold: Reason | None = None
-    frozen: bool = False
-    most_picks: int = sys.maxsize
-    left: Mapping[str, int] = field(default_factory=dict)
-    new: AbstractSet[str] = frozenset()
-    rolling: bool = False
-    """The NodeWright has `pacing: Rolling` (WRK-1)."""
-    admission: "Admitting | None" = None
-    revision: str = ""
-
-    def rolls(self, compartment: Compartment) -> bool:
-        """Whether the compartment starts another node as soon as one finishes, without waiting for the batch."""
-        return self.rolling and compartment.strategy is None and not compartment.unlimited
-
-
-@dataclass(frozen=True, slots=True)
-class Result:
-    """The outcome of planning one compartment: a `Decision` for each node, and the new batch state.
-
-    `decisions` covers the nodes that were decided individually. `shared` covers all other nodes, with one decision
-    for each `Cohort` (a group of similar nodes).
-
-    `urgent` means that the batch state must be stored before another node is selected.
-
-    `picked` names the newly selected nodes. Their positions in the rollout order are assigned afterwards, across
-    all compartments (ROL-14).
-    """
-
-    decisions: Mapping[str, Decision]
-    shared: Mapping[Cohort, Decision]
-    picked: Sequence[str]
-    state: BatchState
-    under_way: int
-    urgent: bool
-    admitted: Sequence[str] = ()
-    """The nodes that join, resume, or are admitted again."""
-    used_up: Reason | None = None
-    """Set if out-of-service nodes leave no budget for a candidate, even one that waits for something else first."""
-
-
-class Admitting(Protocol):
-    """The interface through which MaintenancePolicies decide which nodes may join a batch (`engine/budgets`)."""
-
-    def admit(self, node: NodeFacts) -> Reason | None:
-        """Let a node resume its work if its MaintenancePolicies allow it, or return why it must wait."""
-
-    def fill(self, batches: Mapping[str, "Batch"]) -> None:
-        """Select the nodes for the batches of all compartments."""
 
 
 def decide(
@@ -126,7 +62,7 @@ def begin(
     not block the other nodes in every reconcile (LIF-4).
     """
     population = sum(len(cohort.nodes) for cohort in cohorts)
-    if state.should_stop and not _can_stop(compartment):
+    if state.should_stop and not can_stop(compartment):
         state = replace(state, should_stop=False)  # not set by the operator; it would stop forever (LIF-1)
     current = CurrentBatch(compartment.name, common.rollout, state.current_batch)
     members = sort_members(cohorts, current)
@@ -153,10 +89,6 @@ def begin(
     return batch
 
 
-def _can_stop(compartment: Compartment) -> bool:
-    return compartment.strategy is not None and compartment.strategy.failure_threshold is not None
-
-
 _DONE = Decision(Role.DONE)
 _ACTIVE = Decision(Role.ACTIVE)
 _LATER = Decision(
@@ -168,7 +100,7 @@ _NO_NUMBER = 0
 _RECORDING = Reason(Code.EVALUATION, "the operator is recording the results of the batch", NEXT_PASS)
 
 
-class Batch:
+class Batch(Slots):
     """One compartment's batch, while a reconcile decides which nodes are in it.
 
     Nodes in progress are added first, then nodes that resume after a failure or a block, then new candidates.
@@ -189,22 +121,18 @@ class Batch:
         self.decisions: dict[str, Decision] = {}
         self.shared = dict.fromkeys(members.done, _DONE)
         self.picked: list[str] = []
-        self.out_of_service = dict(members.out_of_service)
         self.members, self.refused, self.state = members, refused, state
         self._left = common.left.get(compartment.name, 0)
         if common.rolls(compartment):  # a place is free once the write that frees it is stored
             self._left, members.ending = self._left + members.ending + members.releasing, 0
-        self.slots = members.slots + self._left
+        super().__init__(compartment, common, size, taken=members.slots + self._left, down=members.out_of_service)
         self.shut: Reason | None = None
         """Why the batch accepts no new nodes, as determined before this reconcile selects any."""
         self.was_empty = True
         self.denied: list[tuple[Sequence[NodeFacts], Reason]] = []
         """Candidates that have their own reason to wait, instead of the batch's."""
         self.picks: dict[str, Decision] = {}
-        self._compartment = compartment
-        self._common = common
         self._turns = turns
-        self._size = size
         self._evaluated = evaluated
         self._aside = () if compartment.unlimited else members.set_aside
         self._gate = common.hold or (_RECORDING if evaluated or common.frozen else None)
@@ -236,12 +164,12 @@ class Batch:
         """
         if self._common.frozen:
             # A new order number must wait until its rollout is stored. A node that has one continues with it.
-            if node.pick is None or node.pick.over:
+            if not is_unfinished(node.pick):
                 self.decisions[node.name] = Decision(Role.FINISHING, None, _RECORDING)
             else:
                 self._continue(node, None)
             return
-        pick = self._new_pick(node) if node.pick is None or node.pick.over else self._moved(node.pick)
+        pick = self._moved(node.pick) if is_unfinished(node.pick) else self._new_pick(node)
         self._continue(node, pick)
 
     def go_on(self, node: NodeFacts, ending: int) -> None:
@@ -263,7 +191,7 @@ class Batch:
             return
         others = tuple(each for each in self._aside if each != node.aside_as)
         moved = msgspec.structs.replace(self._moved(node.pick), overtook=others)
-        if node.pick.outcome == "erroring" and node.unproven and node.pick.rollout == moved.rollout:
+        if node.pick.has_failed and node.unproven and node.pick.rollout == moved.rollout:
             moved = msgspec.structs.replace(moved, retry=self._repeats(node))
         self.decisions[node.name] = Decision(Role.ACTIVE, moved, admitted=True)
         self.out_of_service.pop(node.name, None)
@@ -339,23 +267,6 @@ class Batch:
         reason = self.shut or self._used_up()
         return self._common.hold is None and (reason is None or reason.code in (Code.BATCH_FULL, Code.EVALUATION))
 
-    @property
-    def largest_domain(self) -> int:
-        """The maximum size of the batch when it takes a whole domain whose nodes must start together (BUD-6)."""
-        return sys.maxsize if self._compartment.unlimited else max(self._size, self._compartment.ceiling)
-
-    @property
-    def down(self) -> int:
-        """The number of out-of-service nodes that count against the budget (SAF-1)."""
-        return 0 if self._compartment.unlimited or _can_stop(self._compartment) else len(self.out_of_service)
-
-    @property
-    def places(self) -> int | None:
-        """How many nodes an empty batch accepts, or None if the compartment does not use batches."""
-        if self._compartment.unlimited:
-            return None
-        return self._size if self._compartment.strategy is not None else max(0, self._size - self.down)
-
     def rejects(self, nodes: Sequence[NodeFacts], *, whole: bool = False) -> Reason | None:
         """Return why the batch cannot accept the candidate `nodes[0]` now, or None if it can.
 
@@ -368,7 +279,7 @@ class Batch:
             return None if is_exempt else self._used_up()
         if self._compartment.unlimited:
             return None
-        if _can_stop(self._compartment) and (reason := self._used_up()):
+        if can_stop(self._compartment) and (reason := self._used_up()):
             return reason
         down = len(self.out_of_service.keys() - {node.name for node in nodes}) if self.down else 0
         if self.was_empty and self.slots + len(nodes) + down <= self.largest_domain:
@@ -473,35 +384,6 @@ class Batch:
             raised = after(self.state.current_batch)
             self.state = replace(self.state, current_batch=raised, evaluated=False)
         return self.state.current_batch
-
-    def _full(self, more: int = 0) -> Reason | None:
-        return None if self._compartment.unlimited or self.slots + more < self._size else self._too_full()
-
-    def _used_up(self, more: int = 0) -> Reason | None:
-        """Return a reason to wait if out-of-service nodes leave no budget for another node, or None (SAF-1, SAF-2)."""
-        compartment, down = self._compartment, len(self.out_of_service)
-        if not down or compartment.unlimited:
-            return None
-        if compartment.strategy is not None and (threshold := compartment.strategy.failure_threshold) is not None:
-            # Blocked nodes fail no batch, so the threshold would never see them.
-            blocked = [each for each in self.out_of_service.values() if not has_failed(each)]
-            return budget_used_up(compartment.name, threshold, blocked) if len(blocked) >= threshold else None
-        if down >= compartment.ceiling:
-            return budget_used_up(compartment.name, compartment.ceiling, self.out_of_service.values())
-        is_full = compartment.strategy is None and self.slots + more + down >= self._size
-        return self._too_full() if is_full else None
-
-    def _too_full(self) -> Reason:
-        if not self._size:
-            return Reason(Code.BUDGET_ZERO, "the budget allows 0 nodes at a time", "you raise interruptionBudget")
-        name = self._compartment.name
-        where = "" if name == DEFAULT_COMPARTMENT else f" in compartment {name}"
-        if self._common.rolls(self._compartment):
-            text = f"waiting for a free slot in the budget of {self._size}{where}"
-            return Reason(Code.BATCH_FULL, text, "a node in progress finishes", compartment=name)
-        # The text omits the batch's nodes, or each finished one would replan all waiting nodes. `explain` names them.
-        text = f"waiting for the current batch{where} to finish (size {self._size})"
-        return Reason(Code.BATCH_FULL, text, "every node in the batch has finished", compartment=name)
 
 
 def _definite(node: NodeFacts, common: Round, compartment: str, batch: int) -> Decision:

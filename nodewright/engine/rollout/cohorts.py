@@ -153,7 +153,7 @@ def _traits(node: NodeFacts, policy: DeploymentPolicySpec | None, busy: Mapping[
         membership=membership_of(node),
         is_canary=_is_canary(node),
         out_of_service=is_out_of_service(node),
-        may_be_new=node.may_be_new and node.outcome is None and not (node.is_member and node.pick and node.pick.new),
+        may_be_new=node.may_be_new and node.outcome is None and not node.joined_as_new,
     )
 
 

@@ -14,6 +14,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.batch_size import BatchState, ceiling
 from nodewright.engine.rollout.cohorts import Cohort, Traits
+from nodewright.engine.rollout.membership import membership_by
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import Policy
@@ -164,7 +165,7 @@ def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> Batch
         pick = cohort.traits.pick
         if pick is not None and pick.rollout == rollout:
             completed += len(cohort.nodes) * pick.completed
-            failed += len(cohort.nodes) * (pick.outcome == "erroring" and not pick.completed)
+            failed += len(cohort.nodes) * (pick.has_failed and not pick.completed)
     if completed == state.completed_nodes and failed == state.failed_nodes:
         return state
     return replace(state, completed_nodes=completed, failed_nodes=failed)
@@ -195,6 +196,6 @@ def _belongs_to_its_pick(node: Traits, pick: Pick, state: BatchState, rollout: i
         return False  # the pick is void (ROL-13)
     if pick.outcome == "blocked" or (node.outcome is Outcome.BLOCKED and not node.busy):
         return False  # it counts in no batch, so it would wait forever for an evaluation
-    if pick.is_open and (node.busy or node.outcome is None):
+    if membership_by(pick).holds_slot and (node.busy or node.outcome is None):
         return True
     return pick.rollout == rollout and pick.batch == state.current_batch and not state.evaluated

@@ -5,6 +5,7 @@ from enum import Enum, auto
 import msgspec
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
+from nodewright.engine.rollout.membership import membership_by
 from nodewright.model.pick import Pick, completed
 from nodewright.model.reason import Reason
 
@@ -44,13 +45,13 @@ def busy_decision(pick: Pick | None) -> Decision:
 
     `pick` is the `Pick` that the node will have once the writes are stored.
     """
-    return Decision(Role.BUSY if pick is not None and pick.is_open else Role.FINISHING, pick)
+    return Decision(Role.BUSY if membership_by(pick).holds_slot else Role.FINISHING, pick)
 
 
 def definite_decision(node: NodeFacts, pick: Pick) -> Decision:
     """Return a decision that stores the node's outcome (complete, failed or blocked) in its `Pick` (ROL-13)."""
     if node.outcome is None or node.outcome is Outcome.COMPLETE:
         return Decision(Role.DONE, completed(pick))
-    if pick.outcome == "erroring" and node.unavailable:
+    if pick.has_failed and node.unavailable:
         return Decision(Role.DEFINITE, pick)  # the pick may be the only record that it is out of service (SAF-1)
     return Decision(Role.DEFINITE, msgspec.structs.replace(pick, outcome=node.outcome.name.lower()))

@@ -11,14 +11,15 @@ from dataclasses import dataclass, field
 import msgspec
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.rollout.batch import Result, Round, begin
+from nodewright.engine.rollout.batch import begin
 from nodewright.engine.rollout.batch_size import read_batch_state
 from nodewright.engine.rollout.cohorts import Cohort, Cohorts
 from nodewright.engine.rollout.compartments import Layout, corrected, counted, homes
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.rollout_state import Rollout
+from nodewright.engine.rollout.round import Result, Round
 from nodewright.model.demand import Demand, Shortage
-from nodewright.model.pick import Pick, after
+from nodewright.model.pick import Pick, after, is_unfinished
 from nodewright.model.reason import Reason
 
 
@@ -168,9 +169,9 @@ def hold_all(
     for value in facts.values():
         if value.name in busy:
             decisions[value.name] = busy_decision(busy[value.name])
-        elif value.outcome is Outcome.COMPLETE and (value.pick is None or value.pick.over):
+        elif value.outcome is Outcome.COMPLETE and not is_unfinished(value.pick):
             decisions[value.name] = Decision(Role.DONE)
-        elif value.outcome is not None and value.pick is not None and not value.pick.over and value.involved:
+        elif value.outcome is not None and value.pick is not None and value.is_member:
             decisions[value.name] = definite_decision(value, value.pick)
         else:
             decisions[value.name] = Decision(Role.FINISHING if value.unfinished else Role.WAITING, None, reason)

@@ -9,8 +9,8 @@ from operator import attrgetter
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.cohorts import Cohort
-from nodewright.engine.rollout.membership import Membership
-from nodewright.model.pick import Pick
+from nodewright.engine.rollout.membership import Membership, membership_by
+from nodewright.model.pick import Pick, is_unfinished
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     """Add nodes that have writes in progress to `members`. Their outcome counts only once the writes are stored."""
     traits, pick, nodes = cohort.traits, cohort.traits.coming, cohort.nodes.values()
     members.busy += nodes
-    if pick is not None and pick.is_open:
+    if membership_by(pick).holds_slot:
         members.slots += len(nodes)
     elif traits.out_of_service:
         members.out_of_service |= cohort.nodes
@@ -108,13 +108,13 @@ def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
 def _sort(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     traits, pick, nodes = cohort.traits, cohort.traits.pick, cohort.nodes.values()
     state = traits.membership
-    if pick is not None and not pick.over and batch.has(pick) and state not in (Membership.NONE, Membership.DONE):
-        members.failed += len(nodes) * (pick.outcome == "erroring")
+    if is_unfinished(pick) and batch.has(pick) and state not in (Membership.NONE, Membership.DONE):
+        members.failed += len(nodes) * pick.has_failed
         members.undecided += len(nodes) * state.keeps_batch_open
     if state.holds_slot:
         members.slots += len(nodes)
         members.soaking += len(nodes) * (state is Membership.SOAKING)
-        if pick is None or pick.over or pick.rollout != batch.rollout or pick.compartment != batch.compartment:
+        if not is_unfinished(pick) or pick.rollout != batch.rollout or pick.compartment != batch.compartment:
             members.adopted += nodes
         else:
             members.under_way.append(cohort)

@@ -7,6 +7,7 @@ from enum import Enum, auto
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.model.health import Phase
+from nodewright.model.pick import Pick
 
 
 class Membership(Enum):
@@ -57,4 +58,17 @@ def membership_of(node: NodeFacts) -> Membership:
         return Membership.READMITTING
     if node.awaits_health and node.health is not None and node.health.phase is Phase.SOAKING:
         return Membership.SOAKING
+    return Membership.PARKED if pick.parked else Membership.ACTIVE
+
+
+def membership_by(pick: Pick | None) -> Membership:
+    """Return the state that a pick shows by itself: for a write in flight, or for a node that is not selected."""
+    if pick is None:
+        return Membership.NONE
+    if pick.completed:
+        return Membership.DONE
+    if pick.outcome:
+        return Membership.STOPPED
+    if pick.returned:
+        return Membership.LEAVING
     return Membership.PARKED if pick.parked else Membership.ACTIVE

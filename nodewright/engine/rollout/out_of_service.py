@@ -18,9 +18,7 @@ def has_failed(node: NodeFacts) -> bool:
 
     The failure stays recorded in the node's `Pick` annotation until the node resumes.
     """
-    return (
-        node.failed or node.outcome is Outcome.ERRORING or (node.pick is not None and node.pick.outcome == "erroring")
-    )
+    return node.failed or node.outcome is Outcome.ERRORING or (node.pick is not None and node.pick.has_failed)
 
 
 def is_out_of_service(node: NodeFacts) -> bool:

@@ -35,6 +35,5 @@ def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
     """
     if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
         return False
-    is_new = node.is_member and node.pick is not None and node.pick.new
     is_cordoned = node.own_cordon and node.node.spec.unschedulable
-    return not (is_new or is_cordoned or membership_of(node).may_continue)
+    return not (node.joined_as_new or is_cordoned or membership_of(node).may_continue)

@@ -230,7 +230,7 @@ def _stopped(part: CompartmentResult, result: PassResult) -> str:
     picks = {
         node.name: p for node in result.facts.values() if (p := node.pick) is not None and p.rollout == result.rollout
     }
-    failed = [node for node, pick in picks.items() if pick.outcome == "erroring" and pick.compartment == name]
+    failed = [node for node, pick in picks.items() if pick.has_failed and pick.compartment == name]
     # A node that resumes begins a new batch (ROL-10a). That batch caused the stop only if it failed too.
     ended = state.current_batch if state.evaluated else state.current_batch - 1
     when = "after" if state.last_batch_failed or ended == 1 else "before"

@@ -37,7 +37,7 @@ def by_node(situation: Situation, plans: Iterable[NodePlan]) -> dict[str, NodePl
     for plan in plans:
         name, facts = plan.node.name, situation.facts.get(plan.node.name)
         if name not in situation.snapshot.busy:
-            kept = facts.pick if facts and facts.pick and (facts.pick.over or facts.involved) else None
+            kept = facts.valid_pick if facts else None
             begun = facts is not None and is_at_work(facts)
             found[name] = _merged(replace(plan, pick=kept, begun=begun), found.get(name))
     return found

@@ -13,7 +13,6 @@ from nodewright.engine.cache.nodes import NodeCache
 from nodewright.engine.constraints.interface import Holds
 from nodewright.engine.disruption.new_nodes import NewNodes, find_new_nodes
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.rollout.batch import Round
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.compartments import Layout, by_policy, policy_of, without_policy
 from nodewright.engine.rollout.decision import Decision, Role
@@ -21,6 +20,7 @@ from nodewright.engine.rollout.decisions import Decided, decide_all, hold_all
 from nodewright.engine.rollout.give_back import with_returns
 from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.engine.rollout.rollout_state import Rollout, read_rollout
+from nodewright.engine.rollout.round import Round
 from nodewright.engine.steps.evaluate import Nodes
 from nodewright.engine.writes.context import Context
 from nodewright.model.health_record import stored_record

@@ -12,7 +12,8 @@ from nodewright.engine.disruption.gate import OPEN, Gate, gate_of, gated, is_las
 from nodewright.engine.health.phases import Checked, check_nodes
 from nodewright.engine.node.boot_changes import NO_BOOTS, follow_boots
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config
-from nodewright.engine.node.facts import NodeFacts, evaluate
+from nodewright.engine.node.evaluation import evaluate
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.job_views import NO_VIEWS, view_jobs
 from nodewright.engine.node.repairs import with_repair
 from nodewright.engine.node.unproven import is_retained

@@ -18,7 +18,7 @@ from nodewright.engine.node.stage_warnings import needs_fresh_job, nudge_at
 from nodewright.engine.node.stale_jobs import backs_off, by_package_label, is_stale
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
-from nodewright.engine.writes.permit import is_undrained
+from nodewright.engine.writes.permit import is_undrained, may_resume
 from nodewright.engine.writes.stage_events import reboot_events
 from nodewright.model.node_plan import JobDelete, JobLogs, JobMark, JobNudge, JobSuspend, JobVerdict, NodePlan
 from nodewright.model.outcome import Mode
@@ -193,7 +193,7 @@ def suspends(context: Context, facts: NodeFacts, gate: Gate, leaving: set[str]) 
     are skipped.
     """
     wanted = context.suspend
-    if not wanted and (context.mode is Mode.DISABLED or gate.resuming is not None):
+    if not wanted and not may_resume(context, gate):
         return ()
     return tuple(
         JobSuspend(v.job, wanted)

@@ -67,7 +67,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     status = node_status(facts, decision, context.mode)
     deletes = job_deletes(context, facts, decision, gate, wakes)
     leaving = {delete.job.metadata.uid for delete in deletes}
-    own_pick = decision.pick or (facts.pick if facts.pick is not None and (facts.pick.over or facts.involved) else None)
+    own_pick = decision.pick or facts.valid_pick
     readable = facts.malformed is None
     plan = NodePlan(
         node=facts.node,
@@ -116,7 +116,6 @@ def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gat
     status = node_status(facts, decision, context.mode)
     if status is Status.COMPLETE:
         status = landed(context.scope, facts)
-    kept = facts.pick if facts.pick is not None and (facts.pick.over or facts.involved) else None
     reason = (
         ordered(context, status)
         or not_written(context, facts, status)
@@ -126,7 +125,7 @@ def plan_later(context: Context, facts: NodeFacts, decision: Decision, gate: Gat
     watches = context.mode is Mode.RUN and gate.drain is not None
     still = stands_still(context, facts, gate)
     return NodeOutcome(
-        NodePlan(facts.node, pick=kept), facts.entries, status, reason, None, watches, stands_still=still
+        NodePlan(facts.node, pick=facts.valid_pick), facts.entries, status, reason, None, watches, stands_still=still
     )
 
 
@@ -213,9 +212,7 @@ def _patch(
     if decision.pick is not None:
         if decision.pick != facts.pick:
             annotations[own.pick] = pick.dump(decision.pick)
-    elif own.pick in node.annotations and (
-        facts.pick is None or decision.gives_back or not (facts.pick.over or facts.involved)
-    ):
+    elif own.pick in node.annotations and (facts.valid_pick is None or decision.gives_back):
         annotations[own.pick] = None
     if node.annotations.get(own.status) != status.value:
         annotations[own.status] = status.value

@@ -1,8 +1,10 @@
 """The one gate before every stage, cordon, eviction and interrupt (GUA-2).
 
-`plan_starts` is the only function that plans these, and it asks here first.
+`plan_starts` plans these, and `suspends` resumes Jobs; both ask here first. The cordon of RTR-4 needs no admission,
+because it replaces a taint on a node that is not serving.
 """
 
+from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.job_views import JobView
 from nodewright.engine.rollout.decision import Decision, Role
@@ -21,6 +23,11 @@ def is_permitted(context: Context, facts: NodeFacts, decision: Decision) -> bool
     if facts.ignored or facts.is_blocked or facts.malformed is not None:
         return False
     return not facts.asks_to_cordon or (decision.admitted and _has_claim(context, facts, decision))
+
+
+def may_resume(context: Context, gate: Gate) -> bool:
+    """Whether the node's suspended Jobs may continue, apart from those that are `is_undrained` (JOB-16, INT-11)."""
+    return context.mode is not Mode.DISABLED and gate.resuming is None
 
 
 def is_undrained(view: JobView, facts: NodeFacts) -> bool:

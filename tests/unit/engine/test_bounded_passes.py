@@ -7,7 +7,7 @@ import pytest
 
 from nodewright.api import keys
 from nodewright.engine.cache import limit
-from nodewright.engine.node.facts import evaluate
+from nodewright.engine.node.evaluation import evaluate
 from nodewright.engine.steps import evaluate as evaluate_step
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import Answer
