@@ -77,6 +77,7 @@ MOVED = {
     "nodewright.engine.foreign": "nodewright.engine.writes.foreign_configmaps",
     "nodewright.engine.gates": "nodewright.engine.disruption",
     "nodewright.engine.graph": "nodewright.engine.node.package_order",
+    "nodewright.engine.health.failures:MOST_LOST": "nodewright.engine.health.removals:MOST_LOST",
     "nodewright.engine.health.review:has_failed_at": "nodewright.engine.health.failures:has_failed_at",
     "nodewright.engine.jobviews": "nodewright.engine.node.job_views",
     "nodewright.engine.leaving": "nodewright.engine.writes.leaving",

@@ -72,6 +72,8 @@ AUTOSCALER_PROTECTION: Final = f"{PREFIX}autoscalerProtection"
 
 It also lists the autoscaler annotations that the operator added for this purpose.
 """
+LABELS_DURING_CHANGE: Final = f"{PREFIX}labelsDuringChange"
+"""A Node annotation with the earlier values of the labels that came with a cordon (OTH-6)."""
 
 NODE_STATE_PREFIX: Final = f"{PREFIX}nodeState_"
 STATUS_PREFIX: Final = f"{PREFIX}status_"
@@ -86,6 +88,7 @@ HOLD_START_PREFIX: Final = f"{PREFIX}holdStart_"
 INSPECT_PREFIX: Final = f"{PREFIX}inspect_"
 PICK_PREFIX: Final = f"{PREFIX}pick_"
 PULL_PREFIX: Final = f"{PREFIX}pull_"
+UNPROVEN_PREFIX: Final = f"{PREFIX}unproven_"
 WAIT_PREFIX: Final = f"{PREFIX}wait_"
 AUTO_TAINT_PREFIX: Final = f"{PREFIX}autoTaint_"
 
@@ -104,6 +107,7 @@ PER_CR_PREFIXES: Final = (
     WAIT_PREFIX,
     HEALTH_PREFIX,
     HISTORY_PREFIX,
+    UNPROVEN_PREFIX,
 )
 """The prefixes of the Node labels and annotations that exist once for each NodeWright.
 
@@ -122,6 +126,11 @@ def own(annotations: Mapping[str, str]) -> dict[str, str]:
 def node_state_key(cr: str) -> str:
     """Annotation with the node state as JSON (CON-10)."""
     return NODE_STATE_PREFIX + cr
+
+
+def unproven_key(cr: str) -> str:
+    """Annotation in which a deleted NodeWright leaves the health state of a node that has not passed (OTH-4)."""
+    return UNPROVEN_PREFIX + cr
 
 
 def status_key(cr: str) -> str:

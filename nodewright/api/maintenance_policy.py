@@ -10,6 +10,7 @@ from pydantic import ConfigDict, Field
 
 from nodewright.api.durations import Duration
 from nodewright.api.nodewright import Metadata
+from nodewright.api.other_controllers import OtherControllers
 from nodewright.api.selectors import LabelSelector
 from nodewright.api.shape import Model
 from nodewright.api.status import Condition
@@ -126,6 +127,9 @@ class MaintenancePolicySpec(Model):
         default=None, description="Work starts on a node only if no window ends and no freeze begins within this time."
     )
     freezes: tuple[Freeze, ...] = Field(default=(), description="Periods in which no work starts, disruptive or not.")
+    other_controllers: OtherControllers | None = Field(
+        default=None, description="How rollouts share the nodes with autoscalers, health agents and other operators."
+    )
 
 
 class MaintenancePolicyStatus(Model):
@@ -135,7 +139,7 @@ class MaintenancePolicyStatus(Model):
     matched_nodes: int = Field(default=0, description="Number of nodes that the policy selects, excluding new nodes.")
     unavailable_nodes: int = Field(
         default=0,
-        description="Number of matched nodes that a rollout is disrupting, or that are unschedulable or not Ready.",
+        description="Number of matched nodes that a rollout is disrupting, or that are cordoned, held or not Ready.",
     )
     room: int | None = Field(
         default=None, description="How many more nodes may become unavailable. Absent if maxUnavailable is unset."

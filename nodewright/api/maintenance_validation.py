@@ -14,6 +14,7 @@ from nodewright.api.maintenance_policy import (
     MaintenancePolicySpec,
     Window,
 )
+from nodewright.api.other_controllers import other_controller_faults
 from nodewright.api.selectors import label_faults, selector_faults
 from nodewright.api.shape import Fault, bounds_faults, child, merge_faults, parse_leniently
 
@@ -83,6 +84,8 @@ def _faults(spec: MaintenancePolicySpec) -> Iterator[Fault]:
         yield from _min_remaining_faults(spec.min_remaining, () if invalid else spec.windows)
     for index, freeze in enumerate(spec.freezes):
         yield from _freeze_faults(freeze, child("spec.freezes", index))
+    if spec.other_controllers is not None:
+        yield from other_controller_faults(spec.other_controllers, spec.node_selector)
 
 
 def _window_faults(window: Window, path: str) -> Iterator[Fault]:

@@ -71,6 +71,11 @@ class LabelSelector(Model):
         """The compiled selector: a function that takes labels and returns whether they match."""
         return _compiled(self)
 
+    @property
+    def keys(self) -> set[str]:
+        """The labels that the selector reads."""
+        return {*self.match_labels, *(each.key for each in self.match_expressions)}
+
     def matches(self, labels: Labels) -> bool:
         """Whether an object with these labels is selected."""
         return self.matcher(labels)

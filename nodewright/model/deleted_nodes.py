@@ -1,9 +1,11 @@
 """Remembers the last state of deleted nodes, because a node can fail and be deleted between two reconciles (GUA-1)."""
 
+from collections.abc import Callable
 from typing import Final
 
 from nodewright.api import keys
 from nodewright.model import pick
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import Node
 
 _KEPT: Final = 256
@@ -12,12 +14,36 @@ _KEPT: Final = 256
 class DeletedNodes(dict[str, Node]):
     """The latest nodes that were deleted while a NodeWright was changing them, by UID."""
 
+    def __init__(self, neighbours: Callable[[], Neighbours] = Neighbours) -> None:
+        super().__init__()
+        self._neighbours = neighbours
+        self.notices: dict[str, tuple[Node, Node]] = {}
+        """By UID, the versions of such a node immediately before and with its first removal notice (OTH-2)."""
+
     def changed(self, old: Node | None, new: Node | None) -> None:
         """Take note of a change in the store of Nodes."""
-        if old is None or (new is not None and new.metadata.uid == old.metadata.uid):
+        if old is None:
             return
-        picks = (pick.parse(text) for key, text in old.metadata.annotations.items() if key.startswith(keys.PICK_PREFIX))
-        if any(each is not None and each.changed for each in picks):
+        if new is not None and new.metadata.uid == old.metadata.uid:
+            self._follow_notice(old, new)
+        elif _is_changed(old):
             self[old.metadata.uid] = old
         if len(self) > _KEPT:
             del self[next(iter(self))]
+
+    def _follow_notice(self, old: Node, new: Node) -> None:
+        uid, is_terminating = old.metadata.uid, new.metadata.deletion_timestamp is not None
+        if not is_terminating and (old.spec.taints, old.status.conditions) == (new.spec.taints, new.status.conditions):
+            return
+        neighbours = self._neighbours()
+        if not neighbours.has_notice(new):
+            self.notices.pop(uid, None)
+        elif not neighbours.has_notice(old) and _is_changed(old):
+            self.notices[uid] = (old, new)
+        if len(self.notices) > _KEPT:
+            del self.notices[next(iter(self.notices))]
+
+
+def _is_changed(node: Node) -> bool:
+    picks = (pick.parse(text) for key, text in node.metadata.annotations.items() if key.startswith(keys.PICK_PREFIX))
+    return any(each is not None and each.changed for each in picks)

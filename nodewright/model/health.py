@@ -36,6 +36,9 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
         return f"check {self.check}: {self.message}"
 
 
+FAILED_EARLIER: Final = Failure("state", "the node had failed before it registered again")
+
+
 class Boot(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """Reports that prove nothing about a node after a reboot, as opaque marks that name a report (GUA-4)."""
 
@@ -79,6 +82,10 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """The host already ran as declared, so its result says nothing about the change (INS-7)."""
     accepted: Author | None = None
     """Who passed the node with `health accept`, and what was waived (RBK-2)."""
+    marks: tuple[str, ...] | None = None
+    """The node's taints, condition statuses and holds before the change (OTH-1). None if they were not recorded."""
+    returned: bool = False
+    """The Node has registered again, and has the baseline of its earlier UID (OTH-4)."""
 
     @property
     def is_checked(self) -> bool:
@@ -139,5 +146,18 @@ def dump(state: NodeHealth) -> str:
 
 
 def health_of(cr: str, node: Node) -> NodeHealth | None:
-    """Return the node's health state for the NodeWright named `cr`, or None if it is absent or unreadable."""
-    return parse(node.metadata.annotations.get(keys.health_key(cr)))
+    """Return the node's health state for the NodeWright named `cr`, or None if it is absent or unreadable.
+
+    That includes the state that a deleted NodeWright of this name has left (OTH-4).
+    """
+    annotations = node.metadata.annotations
+    return parse(annotations.get(keys.health_key(cr)) or annotations.get(keys.unproven_key(cr)))
+
+
+def left_by_deletion(state: NodeHealth | None) -> NodeHealth | None:
+    """Return what a deleted NodeWright leaves on a node: a failure stays, and unfinished checks start again."""
+    if state is None or state.phase is Phase.PASSED:
+        return None
+    if state.phase is Phase.CHANGING:
+        return state if state.packages or state.unverified else None
+    return state if state.phase is Phase.FAILED else state.entering(Phase.VERIFYING)

@@ -3,6 +3,7 @@
 The record must survive the deletion of nodes, so it is stored in a ConfigMap that the NodeWright owns.
 """
 
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -25,6 +26,9 @@ class FailedNode(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The packages that may have caused the failure. Empty if any may have."""
     edited: bool = False
     """The packages have been edited since the failure."""
+    machine: str = ""
+    origin: str = ""
+    """Both are as in `UnprovenNode`."""
 
 
 class UnprovenNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -32,6 +36,22 @@ class UnprovenNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     name: str
     sick: bool = False
+    noticed: bool = False
+    """It has a removal notice, so `sick` no longer changes (OTH-2)."""
+    machine: str = ""
+    """A digest of its `providerID`."""
+    origin: str = ""
+    """Its key in `HealthRecord.origins`."""
+
+
+class Origin(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+    """What must be known of a node after its deletion: its batch, and its baseline as in `NodeHealth`."""
+
+    batch: tuple[str, int, int] = ("", 0, 0)
+    """The compartment, the rollout number and the batch number."""
+    baseline: dict[str, str] = {}
+    expected: tuple[str, ...] = ()
+    marks: tuple[str, ...] | None = None
 
 
 class Batches(msgspec.Struct, frozen=True, gc=False):
@@ -82,6 +102,11 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The value of the annotation that grants the pending approval."""
     spent: tuple[str, ...] = ()
     """The latest values of that annotation that were used or withdrawn, in any revision."""
+    losses: dict[str, int] = {}
+    """By compartment, the batches that `lost` has emptied; with `Rolling`, the number of nodes (OTH-3)."""
+    departed: dict[str, UnprovenNode] = {}
+    """The unproven and failed nodes that were deleted, by name. They may register again (OTH-4)."""
+    origins: dict[str, Origin] = {}
 
 
 def stored_record(cr: CR, objects: Objects) -> HealthRecord | None:
@@ -95,6 +120,7 @@ def stored_record(cr: CR, objects: Objects) -> HealthRecord | None:
     return parse(configmap.data.get(FILE, ""))
 
 
+@lru_cache(maxsize=4)  # a reconcile reads the record several times
 def parse(text: str) -> HealthRecord | None:
     """The record in a ConfigMap's text; None if it is unreadable."""
     try:

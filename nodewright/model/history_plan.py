@@ -21,3 +21,5 @@ class HistoryPlan:
     deletes: tuple[Revision, ...] = ()
     annotations: Mapping[str, str | None] = field(default_factory=dict)
     """Changes to the NodeWright's annotations."""
+    owner: Mapping[str, object] = field(default_factory=dict)
+    """The owner reference for the revisions in `updates` that have none (OTH-4)."""

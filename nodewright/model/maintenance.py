@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from nodewright.api.calendar import Calendar, read_freezes
 from nodewright.api.maintenance_policy import MaintenancePolicySpec
 from nodewright.api.maintenance_validation import all_faults
+from nodewright.api.other_controllers import OtherControllers, hold_faults
 from nodewright.api.selectors import LabelSelector
 from nodewright.api.shape import Fault, parse_leniently
 
@@ -29,6 +30,8 @@ class Maintenance:
     faults: tuple[Fault, ...] = ()
     created: str = ""
     """The policy's creation time. A node that joined a batch before then is treated as already admitted (BUD-2)."""
+    others: OtherControllers | None = None
+    """The policy's `otherControllers`. Of an invalid policy, only the valid holds are included."""
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Whether the policy applies to a node with these labels."""
@@ -52,7 +55,10 @@ def read_maintenance(name: str, raw_spec: object) -> Maintenance:
     spec, shape = parse_leniently(MaintenancePolicySpec, raw_spec or {}, path="spec")
     faults = tuple(all_faults(spec, shape))
     if not faults:
-        return Maintenance(name, spec, spec.node_selector, Calendar.of(spec))
+        return Maintenance(name, spec, spec.node_selector, Calendar.of(spec), others=spec.other_controllers)
     unreadable = any(fault.path == "spec" or fault.path.startswith("spec.nodeSelector") for fault in faults)
     selector = LabelSelector() if unreadable else spec.node_selector
-    return Maintenance(name, None, selector, Calendar(freezes=read_freezes(spec.freezes)), faults)
+    written = spec.other_controllers.holds if spec.other_controllers is not None else ()
+    holds = tuple(each for each in written if not any(hold_faults(each, "")))
+    others = OtherControllers(holds=holds) if holds else None
+    return Maintenance(name, None, selector, Calendar(freezes=read_freezes(spec.freezes)), faults, others=others)

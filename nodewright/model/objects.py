@@ -97,10 +97,11 @@ class Taint(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class NodeSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
-    """The fields of a Node's spec that affect scheduling."""
+    """The fields of a Node's spec that affect scheduling, and the machine behind it (OTH-4)."""
 
     unschedulable: bool = False
     taints: tuple[Taint, ...] = ()
+    provider_id: str = msgspec.field(name="providerID", default="")
 
 
 class NodeInfo(msgspec.Struct, frozen=True, rename="camel", gc=False):

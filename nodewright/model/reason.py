@@ -48,6 +48,7 @@ class Code(StrEnum):
     TAINT = "TaintNotTolerable"  # ROL-3
     NOT_SELECTED = "NodeNotSelected"  # GUA-1: an unproven node has lost a selected label
     NODE_LEAVING = "NodeBeingRemoved"  # GUA-1
+    HELD_BY_CONTROLLER = "HeldByController"  # OTH-5
     FAILED_FIRST = "FailedNodesFirst"  # GUA-3
     MALFORMED = "NodeStateMalformed"  # LIF-4
     STAGE_FAILED = "StageFailed"  # JOB-6
@@ -90,6 +91,7 @@ class Code(StrEnum):
 INDEFINITE: Final = frozenset({
     Code.OUTSIDE_WINDOW, Code.FROZEN, Code.TOO_MANY_FAILURES, Code.FAILED_FIRST, Code.APPROVAL_REQUIRED,
     Code.HOOK_DENIED, Code.HOOK_UNAVAILABLE, Code.NODES_BUSY, Code.BUDGET_USED_UP, Code.ROLLOUT_STOPPED,
+    Code.HELD_BY_CONTROLLER,
 })  # fmt: skip
 """The denials of an admission that may last for days. No slot or cordon is kept for them (GUA-2, GUA-6)."""
 

@@ -148,9 +148,19 @@ def digest_of(value: object) -> str:
 
 
 def owned_by(meta: ObjectMeta, revisions: Iterable[Revision]) -> list[Revision]:
-    """Return the revisions of this NodeWright. The one that was applied last comes last."""
-    own = (each for each in revisions if owner_uid(each.metadata) == meta.uid)
-    return sorted(own, key=lambda each: (each.record.turn, each.revision))
+    """Return the revisions of this NodeWright, one for each digest. The one that was applied last comes last."""
+    own = [each for each in revisions if belongs_to(meta, each)]
+    # A restore may bring back a revision that the operator has meanwhile stored again. The longer history wins.
+    own.sort(key=lambda each: (each.record.turn, each.revision, each.record.good, not each.metadata.owner_references))
+    kept = {each.digest: each for each in own}
+    return [each for each in own if kept[each.digest] is each]
+
+
+def belongs_to(meta: ObjectMeta, revision: Revision) -> bool:
+    """Whether the NodeWright owns the revision, or adopts it because a backup tool restored it without owners."""
+    if revision.metadata.owner_references:
+        return owner_uid(revision.metadata) == meta.uid
+    return revision.metadata.labels.get(keys.LABEL_NAME) == keys.label_value(meta.name)
 
 
 def last_good(revisions: list[Revision], *, other_than: str) -> Revision | None:

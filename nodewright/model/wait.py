@@ -13,6 +13,8 @@ class Wait(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The NodeWright's generation when the node began to wait for a window. Nodes with a lower one start first."""
     yields: bool = False
     """The NodeWright is held indefinitely, so a later NodeWright that has cordoned the node need not wait for it."""
+    held: str = ""
+    """Since when another controller's hold has delayed the node (OTH-5)."""
 
 
 NO_WAIT = Wait()

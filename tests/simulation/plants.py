@@ -163,7 +163,7 @@ def _any_run_speaks() -> AbstractContextManager[object]:
         return entry.stage is view.claim.stage
 
     stack = contextlib.ExitStack()
-    for module in (recording, install_lane, facts):
+    for module in (recording, install_lane, evaluation):
         if hasattr(module, "speaks_for"):
             stack.enter_context(mock.patch.object(module, "speaks_for", speaks))
     return stack

@@ -14,13 +14,13 @@ from nodewright.api.maintenance_policy import Topology
 from nodewright.api.status import Status
 from nodewright.engine.node.never_served import may_be_new
 from nodewright.engine.node.progress import seconds
-from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.batch_size import ceiling
 from nodewright.model import pick
 from nodewright.model.demand import Place, Site
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import Node
 from nodewright.model.pick import Pick
 from nodewright.model.snapshot import PlanSettings
@@ -42,6 +42,8 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
     picks: Mapping[str, Pick] = {}
     claimants: tuple[str, ...] = ()
     is_new: bool = False
+    is_taken: bool = False
+    """Another controller holds the node, or has announced its removal (OTH-2, OTH-5)."""
 
     @property
     def is_ignored(self) -> bool:
@@ -50,10 +52,10 @@ class Entry(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_down(self) -> bool:
-        """Whether the node is cordoned, not Ready or being removed, or was tainted during a change (BUD-3)."""
+        """Whether the node is cordoned, not Ready or `is_taken`, or was tainted during a change (BUD-3)."""
         node = self.node
         is_tainted = bool(node.spec.taints) and any(each.blocked_since for each in self.picks.values())
-        return node.spec.unschedulable or not is_ready(node) or is_being_removed(node) or is_tainted
+        return node.spec.unschedulable or not is_ready(node) or self.is_taken or is_tainted
 
     @property
     def is_in_progress(self) -> bool:
@@ -133,6 +135,7 @@ class Ledger:
 
     def __init__(self, settings: PlanSettings) -> None:
         self._settings = settings
+        self._neighbours = Neighbours()
         self._inputs: tuple[tuple[Maintenance, ...], frozenset[str]] = ((), frozenset())
         self._position: tuple[Journal, int] | None = None
         self.accounts: dict[str, Account] = {}
@@ -146,7 +149,7 @@ class Ledger:
         """Update the accounts from the nodes that `journal` lists as changed, or from all nodes if it is None."""
         inputs = (policies, frozenset(crs))
         if inputs != self._inputs:
-            self._inputs, self._position = inputs, None
+            self._inputs, self._position, self._neighbours = inputs, None, Neighbours.of(policies)
             self.accounts, self.entries, self.claimed = {each.name: Account(each) for each in policies}, {}, set()
         if not policies:
             return
@@ -181,7 +184,8 @@ class Ledger:
             elif meta.annotations.get(keys.cordon_key(cr)) == "true" and node.spec.unschedulable and not is_new:
                 claimants.append(cr)  # it was in progress before the policy was created
         site = tuple(Place(each.policy.name, each.domain_of(meta.name, labels)) for each in accounts)
-        return Entry(node, site, labels, picks, tuple(claimants), is_new and not claimants)
+        is_taken = self._neighbours.has_notice(node) or bool(self._neighbours.holds(node))
+        return Entry(node, site, labels, picks, tuple(claimants), is_new and not claimants, is_taken)
 
     def _book(self, entry: Entry, step: int) -> None:
         if entry.claimants:

@@ -11,6 +11,7 @@ from nodewright.engine.inspections.capacity import Capacity
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.rollout.predecessors import KeptTurns
 from nodewright.engine.status.warnings import Reported
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import Node
 from nodewright.model.rollback import generation_of
 from nodewright.model.snapshot import CR, PlanSettings, Snapshot
@@ -76,9 +77,10 @@ class EngineCache:
         """The node cache of the snapshot's NodeWright, for its current generation."""
         cr, found = snapshot.cr, self._nodes.get(snapshot.cr.name)
         self.completeness.prune(snapshot)
-        if found is not None and _is_scope_of(found.scope, cr):
+        neighbours = Neighbours.of(snapshot.maintenance)
+        if found is not None and _is_scope_of(found.scope, cr) and found.scope.neighbours == neighbours:
             return found
-        scope = Scope.of(cr, spec, self.settings)
+        scope = Scope.of(cr, spec, self.settings, neighbours)
         if found is not None and not scope.deleting and scope.asks_the_same(found.scope):
             found.change_batching(scope)
         else:

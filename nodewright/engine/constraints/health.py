@@ -134,7 +134,7 @@ def _failures(situation: Situation, review: Review) -> str:
     failed = sorted(review.record.failed.items(), key=lambda each: each[1].number)
     texts = [f"{each.name} ({_failure(situation, uid, each)})" for uid, each in failed[:_FAILURES_SHOWN]]
     more = len(failed) - len(texts)
-    texts += [f"{name} (deleted)" for name in review.record.lost]
+    texts += [f"{name} (deleted)" for name in review.record.lost[-_NAMES_SHOWN:]]
     return ", ".join(texts) + (f" and {more} more" if more else "")
 
 

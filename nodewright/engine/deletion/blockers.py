@@ -22,7 +22,7 @@ from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Node
 from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.plan import StatusDraft
-from nodewright.model.reason import Code
+from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
 from nodewright.model.write_key import node_key
 
@@ -71,6 +71,15 @@ def find_causes(
     return (Blocked("UninstallPending", "; ".join(causes)) if causes else None), wakes
 
 
+def held_nodes(held: Mapping[str, Reason], other: Blocked | None, *, stalls: bool) -> Blocked:
+    """Report the nodes whose cordon cannot be removed while another controller holds them (OTH-5)."""
+    first = held[min(held)]
+    text = f"the cordon stays on {first_names(sorted(held), 'node')} ({first.text}); unblocks when {first.release}"
+    if other is None:
+        return Blocked(first.code.value, text, stalls)
+    return Blocked(other.reason, f"{other.message}; {text}", stalls or other.stalls)
+
+
 def without_spec(cr: CR, pending: list[Node], other: Blocked | None) -> Blocked:
     """Report that a deletion's uninstalls cannot run because the NodeWright's spec is unreadable.
 
@@ -87,12 +96,12 @@ _HOLDS: Final = frozenset({
     Code.JOB_NAME_TAKEN, Code.JOB_REFUSED, Code.CONFIG_REFUSED, Code.WRITE_FAILED, Code.NEVER_ACKNOWLEDGED,
     Code.POD_NOT_CREATED, Code.POD_WAITING, Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO,
     Code.INVALID_SPEC, Code.UNRESPONSIVE, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
-    Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.BUDGET_USED_UP,
+    Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.BUDGET_USED_UP, Code.HELD_BY_CONTROLLER,
 })  # fmt: skip
 """The reasons that can block an uninstall for a long time. All others resolve without help."""
 _PASSING: Final = frozenset({
     Code.DRAIN_BLOCKED, Code.PROTECTED_PODS, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
-    Code.DOMAIN_BUSY, Code.AWAITING_REBOOT, Code.RUNNING,
+    Code.DOMAIN_BUSY, Code.AWAITING_REBOOT, Code.RUNNING, Code.HELD_BY_CONTROLLER,
 })  # fmt: skip
 
 

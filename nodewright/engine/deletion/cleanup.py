@@ -24,7 +24,7 @@ class NodeCleanup:
     plan: NodePlan | None
 
 
-def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node) -> NodeCleanup:
+def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node, *, is_held: bool = False) -> NodeCleanup:
     """Return the cleanup of a node. `jobs` are the Jobs on the node that have the NodeWright's name label."""
     own, spec = NodeKeys.of(cr.name), cr.spec or cr.legible
     own_jobs = tuple(job for job in jobs if nodewright_uid(job) == cr.meta.uid)
@@ -32,5 +32,5 @@ def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node) -> NodeCleanup:
     pending = spec is not None and has_to_uninstall(cr.name, spec, node)
     plan = None
     if not pending and (unfinished or own.state in node.metadata.annotations or carries(own, node)):
-        plan = leave(own, node, own_jobs, why="its NodeWright is being deleted", forget_state=True)
+        plan = leave(own, node, own_jobs, why="its NodeWright is being deleted", forget_state=True, is_held=is_held)
     return NodeCleanup(node, pending, unfinished, plan)

@@ -108,8 +108,9 @@ def leavers(cache: NodeCache, snapshot: Snapshot, now: float = 0.0) -> Leavers:
         if not record.carries and not record.jobs:
             continue
         jobs = _own_jobs(snapshot, record)
+        is_held = bool(cache.scope.neighbours.holds(record.node))
         plan = (
-            leave(cache.scope.keys, record.node, jobs, why="its node is no longer selected")
+            leave(cache.scope.keys, record.node, jobs, why="its node is no longer selected", is_held=is_held)
             if record.carries or any(not job.finished for job in jobs)
             else None
         )

@@ -9,18 +9,23 @@ from dataclasses import dataclass, field
 from nodewright.api import keys
 from nodewright.engine.cache.limit import portion
 from nodewright.engine.cache.store import EngineCache
-from nodewright.engine.deletion.blockers import draft, find_causes, tell_blocked, without_spec
+from nodewright.engine.constraints.other_controllers import STALLS_AFTER
+from nodewright.engine.deletion.blockers import draft, find_causes, held_nodes, tell_blocked, without_spec
 from nodewright.engine.deletion.cleanup import cleanup_of
 from nodewright.engine.deletion.uninstalls import Cleaning, plan_uninstalls
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.node.cr_scope import NodeKeys
+from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.stage_warnings import StageWarning, not_deleted
+from nodewright.engine.node.unproven import hold_on
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.status.warnings import Reported, fresh, stage_warning_events
 from nodewright.engine.writes.leaving import await_reboot
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.node_plan import ConfigMapDelete, JobDelete, NodePlan
 from nodewright.model.objects import Node, nodewright_uid, owner_uid
 from nodewright.model.plan import FinalizerChange, Plan
+from nodewright.model.reason import Reason
 from nodewright.model.snapshot import Snapshot
 
 
@@ -34,6 +39,8 @@ class _Found:
     waits: bool = False
     reboots: list[float] = field(default_factory=list)
     """When each wait for a requested reboot ends."""
+    held: dict[str, Reason] = field(default_factory=dict)
+    """The nodes that keep the NodeWright's cordon for another controller (OTH-5)."""
 
 
 def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequired) -> Plan:
@@ -61,9 +68,12 @@ def plan(snapshot: Snapshot, now: float, cache: EngineCache, taints: RuntimeRequ
 def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired, now: float) -> _Found:
     """Find the nodes that have packages to uninstall, and plan the cleanup of the other nodes."""
     cr, found = snapshot.cr, _Found()
+    neighbours, cordon = Neighbours.of(snapshot.maintenance), keys.cordon_key(cr.name)
     for node in snapshot.nodes:
         jobs = snapshot.objects.jobs_on(cr.name, keys.label_value(node.metadata.name))
         each = cache.cleanups.get(cr, jobs, node, cleanup_of)
+        if cordon in node.metadata.annotations and not each.pending and (hold := hold_on(neighbours, node)):
+            each, found.held[node.name], found.waits = cleanup_of(cr, jobs, node, is_held=True), hold, True
         if each.unfinished:
             found.waits = True
             found.terminating += [
@@ -96,6 +106,10 @@ def _waiting(
     """
     cr = snapshot.cr
     blocked, wakes = find_causes(snapshot, found.terminating, (n.node for n in found.nodes), now)
+    if found.held:
+        due = seconds(cr.meta.deletion_timestamp) + STALLS_AFTER
+        blocked = held_nodes(found.held, blocked, stalls=due <= now)
+        wakes += [due] if due > now else []
     if found.pending:
         blocked = without_spec(cr, found.pending, blocked)
     active = stage_warning_events(t for t in found.terminating if t.due <= now)

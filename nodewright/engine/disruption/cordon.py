@@ -46,9 +46,9 @@ def takes(own: NodeKeys, node: Node) -> bool:
 def is_kept(facts: NodeFacts, mode: Mode) -> bool:
     """Whether the NodeWright keeps the node cordoned.
 
-    The cordon stays while the remaining work needs it (INT-16), while the node has the ignore label (ROL-2), and while
-    the node state is unreadable.
+    The cordon stays while the remaining work needs it (INT-16), while the node has the ignore label (ROL-2), while
+    another controller holds it (OTH-5), and while the node state is unreadable.
     """
-    if facts.malformed is not None or facts.ignored:
+    if facts.malformed is not None or facts.ignored or facts.hold is not None:
         return True
     return facts.cordon_needed or (facts.cordon_ahead and mode is not Mode.DISABLED)

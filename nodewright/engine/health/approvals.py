@@ -96,7 +96,7 @@ def _has_result(record: HealthRecord, node: NodeFacts) -> bool:
     if state is None or state.revision != record.revision:
         return False
     is_current = state.content == record.content or not (state.content or record.superseded)
-    return is_current and (node.complete or node.failed or state.phase is Phase.FAILED)
+    return is_current and (node.complete or (node.failed and not node.has_notice) or state.phase is Phase.FAILED)
 
 
 def _finished(record: HealthRecord, cohorts: Cohorts) -> dict[str, int]:

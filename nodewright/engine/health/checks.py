@@ -63,11 +63,11 @@ def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) 
         return _condition(check.condition, facts.node, state)
     if check.allocatable is not None:
         now = facts.node.status.allocatable.get(check.allocatable, "0")
-        return _enough(f"allocatable {check.allocatable}", now, state.baseline.get(check.counted), facts)
+        return _enough(f"allocatable {check.allocatable}", now, _baseline(check, facts, state))
     if check.devices is not None:
         if snapshot.devices is None or (count := snapshot.devices(check.devices, facts.name)) is None:
             return Result(Verdict.PENDING, f"the ResourceSlices of {check.devices} have not been listed")
-        return _enough(f"the number of {check.counted}", str(count), state.baseline.get(check.counted), facts)
+        return _enough(f"the number of {check.counted}", str(count), _baseline(check, facts, state))
     if check.pod is not None:
         return _pods(check.pod, facts.node, state, snapshot)
     return _hook(check, facts, state, snapshot)
@@ -87,8 +87,21 @@ def _condition(wanted: ConditionCheck, node: Node, state: NodeHealth) -> Result:
     return PASSES
 
 
-def _enough(what: str, now: str, before: str | None, facts: NodeFacts) -> Result:
-    if before is None or _amount(before) <= 0 or is_new(facts):
+def lacks_resources(health: Health, node: Node, state: NodeHealth) -> bool:
+    """Whether a checked resource is below its baseline. The stored result of the checks may not show that yet."""
+    amounts = ((node.status.allocatable.get(it.allocatable, "0"), it) for it in health.checks if it.allocatable)
+    return any(
+        _amount(now) < _amount(state.baseline.get(check.counted, "0")) and applies(check, node, state, None)
+        for now, check in amounts
+    )
+
+
+def _baseline(check: Check, facts: NodeFacts, state: NodeHealth) -> str | None:
+    return None if is_new(facts) and not state.returned else state.baseline.get(check.counted)
+
+
+def _enough(what: str, now: str, before: str | None) -> Result:
+    if before is None or _amount(before) <= 0:
         return PASSES if _amount(now) > 0 else _fails(f"{what} is {now}, and must be more than 0")
     if _amount(now) >= _amount(before):
         return PASSES

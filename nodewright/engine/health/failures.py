@@ -1,21 +1,21 @@
 """Counts the failed nodes of a rollout, through deletions of nodes and edits of the packages (HLT-7, GUA-1, GUA-3)."""
 
-from collections.abc import Iterable, Mapping
-from typing import Final
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.engine.health.checks import is_new
+from nodewright.engine.health.removals import has_failed_by_removal, observed, origin_of, with_losses
+from nodewright.engine.health.returns import machine_of, with_returns_recorded
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import Progress
-from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.node.unresponsive import is_ready
+from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.writes.context import Context
 from nodewright.model.health import Phase
 from nodewright.model.health_record import FailedNode, HealthRecord, UnprovenNode, number_for
-
-MOST_LOST: Final = 3
-"""This many unproven nodes that are deleted in a row halt the rollout."""
+from nodewright.model.reason import Reason
 
 Facts = Mapping[str, NodeFacts]
 
@@ -36,6 +36,9 @@ def carried_over(context: Context, stored: HealthRecord, facts: Facts) -> Health
         failed,
         failures=stored.failures if failed or lost else 0,
         lost=lost,
+        losses=stored.losses if lost else {},
+        departed=stored.departed,
+        origins=stored.origins,
         changing=stored.changing,
         halted=stored.halted,
         unproven=stored.unproven,
@@ -45,30 +48,38 @@ def carried_over(context: Context, stored: HealthRecord, facts: Facts) -> Health
     )
 
 
-def with_failures(context: Context, record: HealthRecord, facts: Facts) -> HealthRecord:
+def with_failures(
+    context: Context, record: HealthRecord, facts: Facts, layout: Layout | Reason | None = None
+) -> HealthRecord:
     """Bring the record's failed, unproven and lost nodes up to date."""
     incomplete = [node for node in facts.values() if not node.complete and node.involved and not _is_released(node)]
-    record = _without_recovered(record, facts)
-    failing = sorted((node for node in incomplete if has_failed_at(record.revision, node)), key=lambda each: each.name)
-    record = _with_failed(record, ((node.node.metadata.uid, node.name, _suspects(node)) for node in failing))
-    record = _with_deleted(context, record, facts)
-    unproven = {
-        uid: UnprovenNode(node.name, _is_sick(node, record.unproven.get(uid)))
-        for node in incomplete
-        if node.unproven
-        and (uid := node.node.metadata.uid) not in record.failed
-        and node.outcome is not Outcome.ERRORING
-    }
-    changing = {name for each in unproven.values() for name in _suspects(facts[each.name])}
+    record = _without_recovered(with_returns_recorded(context, record, facts), facts)
+    origins, entries = dict(record.origins), dict[str, UnprovenNode]()
+    for node in sorted(incomplete, key=lambda each: each.name):
+        uid, has_failed = node.node.metadata.uid, has_failed_at(record.revision, node)
+        if not (has_failed or node.unproven):
+            continue
+        entry = observed(context, node.node, node.health, record.unproven.get(uid, UnprovenNode(node.name)))
+        entry = replace(entry, machine=machine_of(node.node), origin=origin_of(node, origins))
+        if has_failed and (entry.sick or not entry.noticed or _has_failed_a_check(record.revision, node)):
+            record = _with_failed(record, uid, entry, _suspects(node))
+        elif node.unproven and uid not in record.failed and (entry.noticed or node.outcome is not Outcome.ERRORING):
+            entries[uid] = entry
+    record, lost = _with_deleted(context, replace(record, origins=origins), facts)
+    record = with_losses(context, replace(record, unproven=entries), lost, facts.values(), layout)
+    changing = {name for each in entries.values() for name in _suspects(facts[each.name])}
     packages = dict(context.digests) if record.failed or record.lost else {}
-    record = replace(record, unproven=unproven, changing=tuple(sorted(changing)), packages=packages)
-    return _resumed(record, facts, context.cr.meta.annotations)
+    record = replace(record, changing=tuple(sorted(changing)), packages=packages)
+    return _without_unused_origins(_resumed(record, facts, context.cr.meta.annotations))
 
 
 def has_failed_at(revision: str, node: NodeFacts) -> bool:
     """Whether a stage of the spec has failed on the node, or a check has failed at this revision."""
-    state = node.health
-    return node.failed or (state is not None and state.phase is Phase.FAILED and state.revision == revision)
+    return node.failed or _has_failed_a_check(revision, node)
+
+
+def _has_failed_a_check(revision: str, node: NodeFacts) -> bool:
+    return node.health is not None and node.health.phase is Phase.FAILED and node.health.revision == revision
 
 
 def _without_recovered(record: HealthRecord, facts: Facts) -> HealthRecord:
@@ -88,32 +99,43 @@ def _without_recovered(record: HealthRecord, facts: Facts) -> HealthRecord:
     return replace(record, failed=failed, proving=proving)
 
 
-def _with_failed(record: HealthRecord, nodes: Iterable[tuple[str, str, tuple[str, ...]]]) -> HealthRecord:
-    failed, failures = dict(record.failed), record.failures
-    for uid, name, packages in nodes:
-        if uid not in failed:
-            failures += 1
-            failed[uid] = FailedNode(name, failures, packages)
-    return replace(record, failed=failed, failures=failures)
+def _with_failed(record: HealthRecord, uid: str, node: UnprovenNode, packages: tuple[str, ...]) -> HealthRecord:
+    if uid in record.failed:
+        return record
+    failed = FailedNode(node.name, record.failures + 1, packages, machine=node.machine, origin=node.origin)
+    return replace(record, failed=record.failed | {uid: failed}, failures=failed.number)
 
 
-def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> HealthRecord:
-    """Judge the nodes that were unproven or failed at the last reconcile, and are no longer selected."""
+def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> tuple[HealthRecord, list[UnprovenNode]]:
+    """Judge the nodes that were unproven or failed at the last reconcile, and are no longer selected.
+
+    Return the record, and the nodes that were deleted without a failure.
+    """
     nodes = {uid: _present(uid, each.name, facts) for uid, each in record.unproven.items()}
-    if any(node is not None and node.complete for node in nodes.values()):
-        record = replace(record, lost=())
+    if any(node is not None and node.complete and not is_new(node) for node in nodes.values()):
+        record = replace(record, lost=(), losses={})
     absent = {uid for uid, node in nodes.items() if node is None}
     absent |= {uid for uid, each in record.failed.items() if _present(uid, each.name, facts) is None}
     # Only a person can take an unproven node out of the rollout without deleting it.
     released = absent.intersection(node.metadata.uid for node in context.snapshot.nodes) if absent else absent
     record = replace(record, failed={uid: each for uid, each in record.failed.items() if uid not in released})
-    for uid in sorted(absent - released - record.failed.keys()):
-        each, last = record.unproven[uid], context.snapshot.deleted_nodes.get(uid)
-        if each.sick or (last is not None and not is_ready(last) and not is_being_removed(last)):
-            record = _with_failed(record, [(uid, each.name, record.changing)])
+    lost, departed = [], dict(record.departed)
+    for uid in sorted(absent - released):
+        if (failed := record.failed.get(uid)) is not None:
+            entry = UnprovenNode(failed.name, machine=failed.machine, origin=failed.origin)
+        elif has_failed_by_removal(context, uid, entry := record.unproven[uid]):
+            record = _with_failed(record, uid, entry, record.changing)
         else:
-            record = replace(record, lost=(*record.lost, each.name)[-MOST_LOST:], failures=record.failures + 1)
-    return record
+            lost.append(entry)
+        if entry.origin and (failed is None or entry.name not in departed):
+            departed[entry.name] = entry
+    return replace(record, departed=departed), lost
+
+
+def _without_unused_origins(record: HealthRecord) -> HealthRecord:
+    used = {each.origin for each in (*record.unproven.values(), *record.departed.values())}
+    used |= {each.origin for each in record.failed.values()}
+    return replace(record, origins={key: each for key, each in record.origins.items() if key in used})
 
 
 def _resumed(record: HealthRecord, facts: Facts, annotations: Mapping[str, str]) -> HealthRecord:
@@ -125,20 +147,12 @@ def _resumed(record: HealthRecord, facts: Facts, annotations: Mapping[str, str])
     if not upto or order == record.resumed:
         return record
     failed = {uid: each for uid, each in record.failed.items() if each.number > upto or _present(uid, each.name, facts)}
-    return replace(record, failed=failed, resumed=order, lost=())
+    return replace(record, failed=failed, resumed=order, lost=(), losses={})
 
 
 def _resume_order(revision: str, annotations: Mapping[str, str]) -> tuple[int, str]:
     upto = number_for(revision, annotations.get(keys.RESUMED))
     return upto, f"{upto} {annotations.get(keys.RESUMED_AT, '')[:40]}".rstrip() if upto else ""
-
-
-def _is_sick(node: NodeFacts, before: UnprovenNode | None) -> bool:
-    """Whether the node is not Ready, has lost its label or fails a check. A mark for removal freezes the result."""
-    if is_being_removed(node.node):
-        return before is not None and before.sick
-    failure = node.health.failure if node.health is not None else None
-    return not is_ready(node.node) or node.barred is not None or (failure is not None and not failure.unknown)
 
 
 def _suspects(node: NodeFacts) -> tuple[str, ...]:

@@ -17,12 +17,12 @@ from nodewright.api.status import Status
 from nodewright.engine.disruption.cordon import release, takes
 from nodewright.engine.health.checks import Result, Verdict, hook_calls, is_new, run_checks
 from nodewright.engine.health.freshness import with_old_reports
+from nodewright.engine.health.returns import with_earlier_health
 from nodewright.engine.node.evaluation import with_health
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import is_unconfirmed
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.engine.node.reboots import is_rebooting
-from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.node_status import shut
@@ -53,6 +53,7 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
     health = context.scope.spec.health
     if health is None or context.scope.deleting:
         return Checked(facts)
+    facts = with_earlier_health(context, facts)
     checked, changed = Checked(facts), {}
     for name, node in facts.items():
         if node.health is None or node.health.phase is Phase.PASSED or node.rebooted:
@@ -88,7 +89,7 @@ def _with_obstacle(
         has_recovered = node.awaits_health and state.failure is not None and state.failure.check == IN_SERVICE
         return state.entering(Phase.VERIFYING) if has_recovered and state.phase is Phase.FAILED else state
     since, reason = node.pick.blocked_since if node.pick is not None else "", shut(context.scope, node)
-    if not since or reason is None or state.phase is Phase.FAILED or is_being_removed(node.node):
+    if not since or reason is None or state.phase is Phase.FAILED or node.has_notice:
         return state
     if context.now < (end := seconds(since) + health.timeout_seconds):
         checked.deadlines.append(end)
@@ -121,10 +122,12 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     state = replace(state, since=state.since or _stamp(context.now))
     if is_entering:
         return state  # the patch that completes the last package always says `verifying`
-    if is_unconfirmed(node.pick, node.node):
+    if is_unconfirmed(node.pick, node.node) and not node.has_notice:
         return state.entering(Phase.FAILED, since=rfc3339(context.now), failure=_NOT_REBOOTED)
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)
+    if node.hold is not None and result.verdict is Verdict.PASSES:
+        return _stopped(state)  # the node proves nothing until the other controller has released it (OTH-5)
     was_out = state.failure is not None and state.failure.check == IN_SERVICE
     if obstacle := _out_of_service(context, node, state, result):
         result = Result(Verdict.UNKNOWN, obstacle, IN_SERVICE)
@@ -144,7 +147,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
 def _out_of_service(context: Context, node: NodeFacts, state: NodeHealth, result: Result) -> str:
     """Return why the node's checks prove nothing now, or "". A node that is being removed has no new failure."""
     passes = result.verdict is Verdict.PASSES
-    if is_being_removed(node.node) and (passes or state.failure is None or state.failure.unknown):
+    if node.has_notice and (passes or state.failure is None or state.failure.unknown):
         return "the node is being removed"
     if passes and node.is_blocked:
         return "the node is tainted or no longer selected"

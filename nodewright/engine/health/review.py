@@ -6,8 +6,9 @@ from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.engine.health.approvals import spend, with_approvals
-from nodewright.engine.health.failures import MOST_LOST, carried_over, with_failures
+from nodewright.engine.health.failures import carried_over, with_failures
 from nodewright.engine.health.phases import Checked
+from nodewright.engine.health.removals import has_lost_too_many
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.review import Review
@@ -33,19 +34,24 @@ def review_rollout(
     record = before = stored_record(cr, context.snapshot.objects) or HealthRecord(context.revision)
     if before.revision != context.revision:
         record = spend(carried_over(context, before, facts), before.request)
-    record, unapproved = with_failures(context, record, facts), dict[str, int]()
+    record, unapproved = with_failures(context, record, facts, layout), dict[str, int]()
     if health.approve_after and isinstance(layout, Layout):
         record, unapproved = with_approvals(context, health, record, cohorts, layout, new)
     else:
         record = replace(record, approval=0, request="")
-    record = replace(record, halted=len(record.failed) > health.max_failed or len(record.lost) >= MOST_LOST)
+    record = replace(
+        record, halted=len(record.failed) > health.max_failed or has_lost_too_many(context, record, layout)
+    )
     is_stored = (
         record.failed.keys() <= before.failed.keys()
-        and len(record.lost) <= len(before.lost)
+        and record.lost in ((), before.lost)
+        and record.departed.keys() <= before.departed.keys()
         and record.superseded in (0, before.superseded)
         and (record == before or configmap_key(keys.health_configmap_name(cr.name)) not in context.snapshot.refused)
     )
-    writes = () if record == before else (_write(context, record),)
+    stored = context.snapshot.objects.configmap(keys.health_configmap_name(cr.name))
+    is_orphan = stored is not None and not stored.metadata.owner_references  # as after a restore (OTH-4)
+    writes = () if record == before and not is_orphan else (_write(context, record),)
     return Review(record, is_stored, unapproved, checked.unknown, writes)
 
 

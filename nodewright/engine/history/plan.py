@@ -15,9 +15,10 @@ from nodewright.engine.status.rollback import is_settled
 from nodewright.model.health_record import HealthRecord
 from nodewright.model.history_plan import HistoryPlan
 from nodewright.model.outcome import Mode
-from nodewright.model.revisions import KEPT, Record, Revision, last_good, owned_by, packages_of
+from nodewright.model.revisions import KEPT, Record, Revision, belongs_to, last_good, owned_by, packages_of
 from nodewright.model.rollback import OPERATOR, Request, annotations_for, request_of
 from nodewright.model.times import rfc3339
+from nodewright.workloads.claims import owner_reference
 from nodewright.workloads.revisions import packages_digest, revision_body
 
 
@@ -27,11 +28,13 @@ def plan_history(result: PassResult, stored: Iterable[Revision] | None, health: 
     plan = HistoryPlan(annotations=_request_changes(result))
     if stored is None:
         return plan
+    stored = [each for each in stored if belongs_to(cr.meta, each)]
     revisions, digest = owned_by(cr.meta, stored), packages_digest(written)
     current = next((each for each in revisions if each.digest == digest), None)
     record = records.of_current(result, health, current, revisions)
     wanted = ((each, record if each is current else records.of_earlier(result, each, revisions)) for each in revisions)
-    plan = replace(plan, updates=tuple((each, its) for each, its in wanted if its != each.record))
+    updates = tuple((each, its) for each, its in wanted if its != each.record or not each.metadata.owner_references)
+    plan = replace(plan, updates=updates, owner=owner_reference(cr) if updates else {})
     if current is None:
         number = max((each.revision for each in revisions), default=0) + 1
         return replace(plan, create=revision_body(cr, written, number, record))
@@ -42,7 +45,9 @@ def plan_history(result: PassResult, stored: Iterable[Revision] | None, health: 
         plan = replace(plan, annotations=annotations_for(cr.meta, request))
     needed = {digest, target and target.digest, cr.rollback and cr.rollback.request.digest}
     spare = [each for each in revisions if each.digest not in needed]
-    return replace(plan, deletes=tuple(spare[: max(0, len(revisions) - KEPT)]))
+    names = {each.metadata.name for each in revisions}
+    doubles = (each for each in stored if each.metadata.name not in names)
+    return replace(plan, deletes=(*spare[: max(0, len(revisions) - KEPT)], *doubles))
 
 
 def _request_changes(result: PassResult) -> dict[str, str | None]:

@@ -9,6 +9,7 @@ from nodewright.api.shape import Fault
 from nodewright.api.tolerations import EQUAL, Toleration
 from nodewright.engine.node.obstacles import Obstacles, obstacles
 from nodewright.engine.node.package_order import package_order
+from nodewright.model.neighbours import NO_NEIGHBOURS, Neighbours
 from nodewright.model.node_state import NodeState
 from nodewright.model.objects import Taint
 from nodewright.model.rollback import Rollback, generation_of
@@ -44,6 +45,7 @@ class NodeKeys:
     wait: str = ""
     inspect: str = ""
     history: str = ""
+    unproven: str = ""
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
@@ -62,6 +64,7 @@ class NodeKeys:
             hold_start=keys.hold_start_key(cr),
             cr=cr,
             health=keys.health_key(cr),
+            unproven=keys.unproven_key(cr),
             wait=keys.wait_key(cr),
             history=keys.history_key(cr),
             inspect=keys.inspect_key(cr),
@@ -93,9 +96,10 @@ class Scope:
     deleting: bool = False
     inspects: bool = False  # a package has `driftDetection` or `IfNeeded` (INS)
     rollback: Rollback | None = None
+    neighbours: Neighbours = NO_NEIGHBOURS
 
     @staticmethod
-    def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings) -> "Scope":
+    def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings, neighbours: Neighbours = NO_NEIGHBOURS) -> "Scope":
         """Build the `Scope` of a NodeWright from its parsed spec and the operator's settings."""
         deleting = cr.meta.deletion_timestamp is not None
         return Scope(
@@ -115,6 +119,7 @@ class Scope:
                 if package.uninstall.enabled and (package.uninstall.apply or deleting)
             ),
             deleting=deleting,
+            neighbours=neighbours,
             rollback=None if deleting else cr.rollback,
             inspects=not deleting and any(p.drift_detection or p.interrupts_if_needed for p in spec.packages.values()),
         )
@@ -154,7 +159,7 @@ class Scope:
         """Whether both `Scope`s require the same work on every node. Their budget and DeploymentPolicy may differ."""
         if (self.uid, self.deleting, self.obstacles.invalid) != (other.uid, other.deleting, other.obstacles.invalid):
             return False
-        if self.rollback is not other.rollback:
+        if self.rollback is not other.rollback or self.neighbours != other.neighbours:
             return False
         fields = NodeWrightSpec.model_fields.keys() - _ABOUT_BATCHES
         return self.spec is other.spec or all(getattr(self.spec, f) == getattr(other.spec, f) for f in fields)

@@ -32,7 +32,7 @@ from nodewright.engine.node.reboot_requests import is_orphaned
 from nodewright.engine.node.reboots import follow_reboots
 from nodewright.engine.node.stage_warnings import StageWarning, find_stage_warnings
 from nodewright.engine.node.startable import startable_of
-from nodewright.engine.node.unproven import barred, half_done, is_being_removed, is_unproven
+from nodewright.engine.node.unproven import barred, half_done, hold_on, is_unproven
 from nodewright.engine.node.unresponsive import find_unresponsive, is_ready, is_silent
 from nodewright.model import node_state, pick
 from nodewright.model.health import NodeHealth, Phase, health_of
@@ -110,12 +110,12 @@ def evaluate(
     health = follow_packages(scope, node, own_pick, done=complete, begun=begun)
     is_open = is_unfinished(own_pick)
     unproven = is_unproven(own_pick, health, half_done=is_open and bool(half_done(scope, before.values())))
-    bar = barred(scope, node, unproven=unproven)
+    bar, hold = barred(scope, node, unproven=unproven, failed=failed), hold_on(scope.neighbours, node)
     blocked = bool(untolerated) or bar is not None
     if is_open and left and not blocked and _was_soaking(scope, node):
         own_pick = None  # it is back in service, so its new work is admitted like any other node's (GUA-2)
     cordon_begun = any(runs_under_cordon(scope, p) for p in under_way)
-    cannot_serve = node.spec.unschedulable or not is_ready(node) or (blocked and unproven)
+    cannot_serve = node.spec.unschedulable or not is_ready(node) or (blocked and unproven) or hold is not None
     facts = NodeFacts(
         name=node.metadata.name,
         label=last.label if last is not None else keys.label_value(node.metadata.name),
@@ -164,9 +164,19 @@ def evaluate(
         and (cordon_begun or any(behind_drain(scope, p) for p in startable)),
         awaits_reboot=awaits_reboot,
         inspected=inspected,
+        has_notice=scope.neighbours.has_notice(node),
+        hold=hold,
     )
     facts = _with_silence(scope, facts)
-    return facts if health is None else with_health(facts, health)
+    return _with_hold(facts if health is None else with_health(facts, health))
+
+
+def _with_hold(facts: NodeFacts) -> NodeFacts:
+    """Block a node that has finished, and keeps the NodeWright's cordon only for another controller (OTH-5)."""
+    if facts.hold is None or not (facts.complete and facts.own_cordon):
+        return facts
+    outcome = None if facts.unfinished and not facts.ignored else Outcome.BLOCKED
+    return msgspec.structs.replace(facts, complete=False, barred=facts.hold, outcome=outcome)
 
 
 def _with_silence(scope: Scope, facts: NodeFacts) -> NodeFacts:
@@ -188,7 +198,7 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
         if facts.is_blocked and facts.unproven and facts.is_member and not (facts.ignored or facts.unfinished):
             if health.phase is Phase.FAILED:
                 outcome = Outcome.ERRORING
-            elif facts.unavailable and facts.pick and facts.pick.is_open and not is_being_removed(facts.node):
+            elif facts.unavailable and facts.pick and facts.pick.is_open and not facts.has_notice:
                 outcome = None  # its batch waits until the obstacle is gone or has failed the node (GUA-1)
         return msgspec.structs.replace(facts, health=health, cordon_needed=needed, outcome=outcome)
     passed, failed = health.phase is Phase.PASSED, health.phase is Phase.FAILED

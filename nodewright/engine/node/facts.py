@@ -108,7 +108,7 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     unproven: bool = False
     """A stage has begun, and the node has not completed since (GUA-1)."""
     barred: Reason | None = None
-    """Why no stage may start: the node is being removed, or has lost a selected label."""
+    """Why no stage may start: the node is being removed, is held, or has lost a selected label."""
     asks_to_cordon: bool = False
     """The node is schedulable and its next step is a cordon, which needs an admission in the same reconcile (GUA-2)."""
     awaits_reboot: bool = False
@@ -118,6 +118,10 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     """Set if these facts only propose a repair: the node as it is, and stays until it is admitted (INS-6)."""
     aside_as: str = ""
     """How `Pick.overtook` names the node, while it is set aside and its own pick does not show that."""
+    has_notice: bool = False
+    """The node's removal has been announced (OTH-2)."""
+    hold: Reason | None = None
+    """Another controller holds the node, so no change starts, no check passes and the cordon stays (OTH-5)."""
 
     @property
     def is_blocked(self) -> bool:

@@ -9,17 +9,18 @@ from nodewright.api.status import Stage, State
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.owed import is_through
 from nodewright.model.health import NodeHealth, Phase, health_of
+from nodewright.model.neighbours import NO_NEIGHBOURS, NOTICE_TAINTS, Neighbours
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Node
 from nodewright.model.pick import Pick, pick_of
 from nodewright.model.reason import Code, Reason
 
-REMOVAL_TAINTS: Final = frozenset({"karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"})
+REMOVAL_TAINTS: Final = NOTICE_TAINTS
 
 
-def is_being_removed(node: Node) -> bool:
-    """Whether the node is terminating, or an autoscaler has marked it for removal."""
-    return node.metadata.deletion_timestamp is not None or any(each.key in REMOVAL_TAINTS for each in node.spec.taints)
+def is_being_removed(node: Node, neighbours: Neighbours = NO_NEIGHBOURS) -> bool:
+    """Whether the node has a removal notice (OTH-2). Without `neighbours`, the policies' own taints are unknown."""
+    return neighbours.has_notice(node)
 
 
 def is_unproven(pick: Pick | None, health: NodeHealth | None, *, half_done: bool) -> bool:
@@ -49,8 +50,7 @@ def selected_by(spec: NodeWrightSpec, node: Node, pick: Pick) -> tuple[tuple[str
     selector, labels = spec.node_selectors, node.metadata.labels
     if not spec.node_selector_matcher(labels):
         return pick.selected_by
-    read = {*selector.match_labels, *(each.key for each in selector.match_expressions)}
-    return tuple((key, labels.get(key)) for key in sorted(read))
+    return tuple((key, labels.get(key)) for key in sorted(selector.keys))
 
 
 def is_retained(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
@@ -61,11 +61,16 @@ def is_retained(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
     return spec.node_selector_matcher(before) and is_unproven(pick, health_of(cr, node), half_done=False)
 
 
-def barred(scope: Scope, node: Node, *, unproven: bool) -> Reason | None:
-    """Return why no stage may start on the node, apart from its taints and the ignore label."""
+def barred(scope: Scope, node: Node, *, unproven: bool, failed: bool = False) -> Reason | None:
+    """Return why no stage may start on the node, apart from its taints and the ignore label.
+
+    A stage that has `failed` on a node with a removal notice blocks the node, so that it fails no batch (OTH-2).
+    """
     name, spec = node.metadata.name, scope.spec
-    if not unproven and is_being_removed(node):
+    if (failed or not unproven) and scope.neighbours.has_notice(node):
         return being_removed(name)
+    if not unproven and (hold := hold_on(scope.neighbours, node)):
+        return hold
     if spec.health is None or scope.deleting or spec.node_selector_matcher(node.metadata.labels):
         return None
     return Reason(
@@ -80,3 +85,12 @@ def being_removed(node: str) -> Reason:
     """Return the reason of a node that gets no work because it is about to be deleted."""
     text, release = "the node is being removed from the cluster", "the node is deleted, or its removal is cancelled"
     return Reason(Code.NODE_LEAVING, text, release, command=f"kubectl describe node {node}")
+
+
+def hold_on(neighbours: Neighbours, node: Node) -> Reason | None:
+    """Return the reason of a node that another controller holds, or None (OTH-5)."""
+    if not (holds := neighbours.holds(node)):
+        return None
+    text = f"the node is held by {' and '.join(f'{each.name} ({each.mark})' for each in holds)}"
+    release = "that controller releases the node, or you remove the hold from its MaintenancePolicy"
+    return Reason(Code.HELD_BY_CONTROLLER, text, release, command=f"kubectl describe node {node.name}")

@@ -48,7 +48,7 @@ def with_returns(
     changed = {}
     for name in {*give_back, *parked}.union(*(each.nodes for each in marked)):
         node, decision = facts[name], decided.decisions[name]
-        if name in busy or node.ignored or node.malformed is not None:
+        if name in busy or node.ignored or node.malformed is not None or (node.hold and node.own_cordon):
             continue
         pick = decision.pick or node.pick
         if name in give_back or (pick is not None and pick.returned and not pick.over and node.outcome is None):

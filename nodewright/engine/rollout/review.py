@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.membership import membership_of
-from nodewright.model.health import Failure
+from nodewright.model.health import FAILED_EARLIER, Failure
 from nodewright.model.health_record import FailedNode, HealthRecord
 from nodewright.model.node_plan import ConfigMapWrite
 
@@ -33,7 +33,10 @@ def waits_to_start(record: HealthRecord, node: NodeFacts) -> bool:
 
     False for a failed node, which may still be retried (HLT-8), and for a node that this NodeWright has cordoned.
     """
-    if node.complete or node.ignored or node.awaits_health or node.node.metadata.uid in record.failed:
+    if node.complete or node.ignored or node.awaits_health:
         return False
+    if (failed := record.failed.get(node.node.metadata.uid)) is not None:
+        # A Node that has registered again is serving, so it waits for a fix or a retry (OTH-4).
+        return not failed.edited and node.health is not None and node.health.failure == FAILED_EARLIER
     is_cordoned = node.own_cordon and node.node.spec.unschedulable
     return not (node.joined_as_new or is_cordoned or membership_of(node).may_continue)

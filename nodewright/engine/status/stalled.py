@@ -102,6 +102,7 @@ def _blocked_nodes(result: PassResult) -> Wanted | None:
         name: reason
         for name, node in sorted(result.facts.items())
         if node.outcome is not None
+        and node.hold is None
         and result.outcomes[name].status is Status.BLOCKED
         and is_out_of_service(node)
         and (reason := result.outcomes[name].reason)

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
+from nodewright.engine.health.suspicion import marks_of
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies, expected_checks, is_unconfirmed, is_unverified, with_reboots
 from nodewright.engine.node.if_needed import changes_nothing
@@ -12,6 +13,7 @@ from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.out_of_service import has_failed
 from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.leaving import unproven_annotation
 from nodewright.engine.writes.node_status import shut
 from nodewright.model.health import IN_SERVICE, Boot, NodeHealth, Phase, dump, health_of
 from nodewright.model.node_plan import Event, EventType
@@ -33,12 +35,13 @@ def health_annotation(
     if state is not None and state.phase is Phase.CHANGING:
         begun = half_done(context.scope, (entries or facts.entries).values())
         state = replace(state, packages=tuple(sorted(begun.union(state.packages))))
-        if decision.gives_back and not facts.unproven:
+        if decision.gives_back and not facts.unproven and not state.returned:
             state = None  # it is unchanged, and its baseline may be out of date by its next turn
     if state is not None and state.phase in (Phase.CHANGING, Phase.VERIFYING):
         state = with_reboots(state, facts.node, (view.job for view in facts.jobs.interrupts))
     text = None if state is None else dump(state)
-    return {} if text == stored else {key: text}
+    changes = {} if text == stored else {key: text}
+    return changes | unproven_annotation(context.scope.keys, facts.node, keeps=context.scope.deleting)
 
 
 def _changes(context: Context, facts: NodeFacts, decision: Decision) -> bool:
@@ -59,6 +62,7 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
         found = {check.counted: count(check.devices, facts.name) for check in health.checks if check.devices}
         now |= {key: str(amount) for key, amount in found.items() if amount is not None}
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
+    has_baseline = facts.health is not None and facts.health.phase is not Phase.PASSED
     is_open = facts.unproven and not has_failed(facts)
     continues = before.phase is Phase.CHANGING and before.revision == context.revision and is_open
     return replace(
@@ -69,6 +73,7 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
         unchanged=facts.inspected is not None
         and changes_nothing(facts.packages, facts.inspected.findings, so_far=continues and before.unchanged),
         boot=before.boot or Boot(facts.node.status.node_info.boot_id),
+        marks=before.marks if has_baseline else marks_of(context.scope, facts.node),
     )
 
 
@@ -89,6 +94,8 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         return None
     if facts.is_blocked and (state.failure is None or state.failure.check == IN_SERVICE):
         return shut(context.scope, facts)
+    if facts.hold is not None and state.is_checked and (state.failure is None or state.failure.unknown):
+        return facts.hold
     accept = f"kubectl nodewright health accept {name} {facts.name}"
     if state.phase is Phase.FAILED:
         release = (

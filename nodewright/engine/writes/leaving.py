@@ -10,7 +10,8 @@ from nodewright.engine.disruption.cordon import release
 from nodewright.engine.node import reboot_requests
 from nodewright.engine.node.cr_scope import NodeKeys
 from nodewright.engine.writes.autoscalers import protection_changes, protects
-from nodewright.model import node_state, pick
+from nodewright.engine.writes.change_labels import label_changes
+from nodewright.model import health, node_state, pick
 from nodewright.model.node_plan import JobDelete, NodeCondition, NodePatch, NodePlan
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Job, Node
@@ -39,11 +40,14 @@ def carries(own: NodeKeys, node: Node) -> bool:
     )
 
 
-def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_state: bool = False) -> NodePlan | None:
+def leave(
+    own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_state: bool = False, is_held: bool = False
+) -> NodePlan | None:
     """Plan the cleanup of a node, or return None if nothing is left to clean up.
 
     Unfinished Jobs are deleted first. Then the NodeWright's annotations, label, conditions and cordon are removed. With
-    `forget_state`, the node state annotation is removed too if it has no entries (CHG-11).
+    `forget_state`, the node state annotation is removed too if it has no entries (CHG-11), and otherwise an
+    unproven node keeps its health state (OTH-4). If the node `is_held` by another controller, the cordon stays (OTH-5).
     """
     unfinished = [job for job in jobs if not job.finished]
     if unfinished:
@@ -69,13 +73,15 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
     shown = node.metadata.annotations
     if keys.NEW_NODE in shown and not any(key.startswith(keys.STATUS_PREFIX) and key != own.status for key in shown):
         annotations[keys.NEW_NODE] = None  # no NodeWright is left that would notice when the node begins to serve
-    given_up, unschedulable = release(own, node)
+    given_up, unschedulable = ({}, None) if is_held else release(own, node)
     annotations |= given_up | protection_changes(own.cr, shown, wanted=False)
-    if forget_state and own.state in node.metadata.annotations:
-        state = node_state.parse(node.metadata.annotations[own.state])
-        if not isinstance(state, Malformed) and not state:
-            annotations[own.state] = None
-    labels: dict[str, str | None] = {own.status: None} if own.status in node.metadata.labels else {}
+    has_entries = bool(state := node_state.parse(shown.get(own.state))) or isinstance(state, Malformed)
+    if forget_state and own.state in shown and not has_entries:
+        annotations[own.state] = None
+    annotations |= unproven_annotation(own, node, keeps=forget_state and has_entries)
+    record, labels = label_changes(node, annotations, {})
+    annotations |= record
+    labels |= {own.status: None} if own.status in node.metadata.labels else {}
     conditions = tuple(
         NodeCondition(c.type, None) for c in node.status.conditions if c.type in (own.not_ready, own.erroring)
     )
@@ -83,6 +89,13 @@ def leave(own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_
         return None
     patch = NodePatch(annotations, labels, unschedulable) if annotations or labels else None
     return NodePlan(node, patch=patch, conditions=conditions)
+
+
+def unproven_annotation(own: NodeKeys, node: Node, *, keeps: bool) -> dict[str, str | None]:
+    """Return the change that `keeps` the node's health state for a later NodeWright of this name, or drops it."""
+    state = health.left_by_deletion(health.health_of(own.cr, node)) if keeps else None
+    text = None if state is None else health.dump(state)
+    return {} if text == node.metadata.annotations.get(own.unproven) else {own.unproven: text}
 
 
 def await_reboot(own: NodeKeys, node: Node, settings: PlanSettings, now: float) -> tuple[NodePlan, float] | None:

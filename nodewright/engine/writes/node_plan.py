@@ -20,6 +20,7 @@ from nodewright.engine.node.never_served import has_just_joined
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import stalls_at
 from nodewright.engine.rollout.decision import Decision
+from nodewright.engine.writes.change_labels import label_changes
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.drain_keys import drain_annotations
 from nodewright.engine.writes.findings import findings_annotation
@@ -232,15 +233,25 @@ def _patch(
     annotations |= drain_annotations(context, facts, gate, decision)
     annotations |= health_annotation(context, facts, decision, entries)
     annotations |= findings_annotation(context, facts)
-    annotations |= wait_annotation(scope, facts, decision)
+    annotations |= wait_annotation(scope, facts, decision, context.now)
     annotations |= _new_node_mark(context, facts, starts)
     annotations |= workload_annotations(context, facts, decision, annotations)
+    record, changed = label_changes(
+        facts.node, annotations, _cordon_labels(scope, facts.node) if starts.takes_cordon else {}
+    )
+    annotations, labels = annotations | record, labels | changed
     if not annotations and not labels:
         return None
     annotations |= history_annotation(context, facts, starts, status, annotations)
     if node.annotations.get(own.version) != scope.settings.version:
         annotations[own.version] = scope.settings.version
     return NodePatch(annotations, labels, unschedulable)
+
+
+def _cordon_labels(scope: Scope, node: Node) -> dict[str, str]:
+    """Return the `labelsDuringChange`, without those that would take the node out of the rollout (OTH-6)."""
+    read = scope.spec.node_selectors.keys
+    return {key: value for key, value in scope.neighbours.labels_during_change(node).items() if key not in read}
 
 
 def _new_node_mark(context: Context, facts: NodeFacts, starts: Starts) -> dict[str, str | None]:

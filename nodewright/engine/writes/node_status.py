@@ -12,7 +12,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import PackageFacts, Progress, waits_for_old
 from nodewright.engine.node.reboot_requests import AWAITED
-from nodewright.engine.node.unproven import being_removed, is_being_removed
+from nodewright.engine.node.unproven import being_removed
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
@@ -187,7 +187,7 @@ def shut(scope: Scope, facts: NodeFacts) -> Reason | None:
         return Reason(Code.IGNORED, "the ignore label is set", "you remove the label")
     if facts.barred is not None:
         return facts.barred
-    if facts.untolerated and is_being_removed(facts.node):
+    if facts.untolerated and facts.has_notice:
         return being_removed(facts.name)
     if facts.untolerated:
         names = ", ".join(scope.describe(t) for t in facts.untolerated)

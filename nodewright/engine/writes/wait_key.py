@@ -1,15 +1,19 @@
 """Maintains the annotation `wait_<cr>` of a waiting node (GUA-6)."""
 
+from msgspec.structs import replace
+
 from nodewright.api import keys
+from nodewright.engine.constraints.other_controllers import is_delayed
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.predecessors import YIELDING
 from nodewright.model.reason import Code
+from nodewright.model.times import rfc3339
 from nodewright.model.wait import NO_WAIT, Wait, dump, wait_of
 
 
-def wait_annotation(scope: Scope, facts: NodeFacts, decision: Decision) -> dict[str, str | None]:
+def wait_annotation(scope: Scope, facts: NodeFacts, decision: Decision, now: float = 0.0) -> dict[str, str | None]:
     """Return the change to the annotation, or {} if it is up to date."""
     shown, wait = facts.node.metadata.annotations, NO_WAIT
     if decision.role is not Role.ACTIVE and not facts.complete:
@@ -19,4 +23,6 @@ def wait_annotation(scope: Scope, facts: NodeFacts, decision: Decision) -> dict[
             generation=wait_of(scope.name, facts.node).generation or (scope.generation if is_closed else 0),
             yields=code in YIELDING and any(k.startswith(keys.CORDON_PREFIX) and k != scope.keys.cordon for k in shown),
         )
+    if is_delayed(facts) and facts.at_rest is None:
+        wait = replace(wait, held=wait_of(scope.name, facts.node).held or rfc3339(now))
     return {} if (text := dump(wait)) == shown.get(scope.keys.wait) else {scope.keys.wait: text}

@@ -8,7 +8,7 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.autoscalers import protection_changes
 from nodewright.engine.writes.context import Context
-from nodewright.model import pick
+from nodewright.model import health, pick
 from nodewright.model.reason import Code
 from nodewright.model.times import rfc3339
 
@@ -22,6 +22,10 @@ def workload_annotations(
     if scope.spec.workloads.protect_from_autoscalers:
         after = pick.parse(patched.get(scope.keys.pick, shown.get(scope.keys.pick)))
         is_protected = after is not None and not after.over
+    if facts.health is not None and not facts.ignored and not is_protected:
+        # A drain has emptied the node, so an autoscaler would remove it before it has proven anything (OTH-3).
+        state = health.parse(patched.get(scope.keys.health, shown.get(scope.keys.health)))
+        is_protected = state is not None and state.phase is health.Phase.SOAKING
     return _hold_start(context, facts, decision) | protection_changes(scope.name, shown, wanted=is_protected)
 
 

@@ -21,6 +21,7 @@ from nodewright.model.effective_spec import with_rollback
 from nodewright.model.journal import Journal
 from nodewright.model.maintenance import Maintenance, read_maintenance
 from nodewright.model.migration_hold import NO_MIGRATION_HOLD, MigrationHold
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import ConfigMap, DeploymentPolicyObject, Job, NodeWrightObject, Pod, WorkloadPod
 from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
@@ -239,7 +240,7 @@ class Snapshots:
         stores.metadata.subscribe(lambda change: journal.metadata_changed(change.old, change.new))
         stores.jobs.subscribe(lambda change: journal.work_changed(change.old, change.new))
         stores.pods.subscribe(lambda change: journal.work_changed(change.old, change.new))
-        self._deleted = DeletedNodes()
+        self._deleted = DeletedNodes(lambda: Neighbours.of(catalog.maintenance()))
         stores.nodes.subscribe(lambda change: self._deleted.changed(change.old, change.new))
 
     def of(

@@ -9,7 +9,7 @@ from nodewright.api.nodewright import Sequencing
 from nodewright.api.status import Status
 from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, sort_key
 from nodewright.model import node_state
-from nodewright.model.health import health_of
+from nodewright.model.health import Phase, health_of
 from nodewright.model.objects import (
     Node,
 )
@@ -67,7 +67,7 @@ def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
 
 
 def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list[str]:
-    """Return the NodeWrights that are checking the node's health (HLT-3).
+    """Return the NodeWrights that are checking the node's health (HLT-3), or comparing it with its baseline (OTH-1).
 
     The result is empty unless the node's status or the operator's annotations changed.
     """
@@ -78,7 +78,18 @@ def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list
     names = [key.removeprefix(keys.HEALTH_PREFIX) for key in annotations if key.startswith(keys.HEALTH_PREFIX)]
     if not names or (old.status == new.status and keys.own(old.metadata.annotations) == keys.own(annotations)):
         return []
-    return [name for name in names if cr_named(name) and (health := health_of(name, new)) and health.is_checked]
+    may_be_suspect = _foreign_conditions(old) != _foreign_conditions(new)
+    return [
+        name
+        for name in names
+        if cr_named(name) and (health := health_of(name, new))
+        if health.is_checked or (may_be_suspect and health.phase is Phase.CHANGING)
+    ]
+
+
+def _foreign_conditions(node: Node) -> set[tuple[str, str]]:
+    skipped = (_READY, keys.PREFIX)
+    return {(each.type, each.status) for each in node.status.conditions if not each.type.startswith(skipped)}
 
 
 def stage_began(change: Change[Node]) -> bool:

@@ -12,6 +12,7 @@ from controller_runtime.controller import Controller
 from nodewright.api import keys
 from nodewright.engine.node.evidence import has_run
 from nodewright.engine.rollout.predecessors import seen_by_others
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import (
     ConfigMap,
     DeploymentPolicyObject,
@@ -52,6 +53,7 @@ def register(
     stores.maintenance.subscribe(lambda change: _maintenance_changed(controller, stores, change))
     controller.watches_changes(stores.nodes, lambda change: _now_or_soon(controller, change, catalog), trigger="Node")
     controller.watches_changes(stores.nodes, lambda change: checking(change, catalog.cr), trigger="Node")
+    controller.watches_changes(stores.nodes, lambda change: _concerned_by_neighbours(change, catalog), trigger="Node")
     controller.watches(stores.jobs, by_cr, predicate=job_is_urgent, trigger="Job")
     controller.watches(
         stores.jobs,
@@ -167,6 +169,18 @@ def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog)
     for name in concerned:
         controller.queue.add(name, after=UNHURRIED_SECONDS, trigger="Node")
     return ()
+
+
+def _concerned_by_neighbours(change: Change[Node], catalog: Catalog) -> Iterable[str]:
+    """Return all NodeWrights if a hold or a removal notice came or went, since these change the policies' budgets."""
+    old, new = change.old, change.new
+    if old is None or new is None:
+        return ()
+    neighbours = Neighbours.of(catalog.maintenance())
+    is_same = neighbours.holds(old) == neighbours.holds(new) and neighbours.has_notice(old) == neighbours.has_notice(
+        new
+    )
+    return () if is_same else [cr.name for cr in catalog.crs()]
 
 
 def _soon(controller: Controller, change: Change[Job] | Change[Pod], trigger: str) -> None:

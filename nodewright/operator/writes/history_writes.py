@@ -32,7 +32,8 @@ class HistoryWrites:
             for revision, record in plan.updates:
                 annotations = {keys.HISTORY: msgspec.json.encode(record).decode()}
                 metadata = {"resourceVersion": self._stores.revisions.version_of(revision), "annotations": annotations}
-                await self._cluster.patch(self._target(revision), {"metadata": metadata}, PatchType.MERGE)
+                owner = {} if revision.metadata.owner_references else {"ownerReferences": [plan.owner]}
+                await self._cluster.patch(self._target(revision), {"metadata": {**metadata, **owner}}, PatchType.MERGE)
             if plan.create:
                 await self._create(plan.create)
             for revision in plan.deletes:

@@ -105,6 +105,7 @@ async def forced_sync(world: "World", host: Host, seconds: float) -> None:
         await asyncio.sleep(1)
         if MAIN not in world.record.rollouts:
             world.act("the NodeWright is created again")
+            world.claims.recreated(MAIN)
             world.hand.create_cr(MAIN, rollout.manifest)
             return
 

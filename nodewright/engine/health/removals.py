@@ -1,0 +1,100 @@
+"""Judges the unproven nodes that are deleted, and counts those that are lost without a failure (OTH-2, OTH-3)."""
+
+import zlib
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from nodewright.api.workloads import Pacing
+from nodewright.engine.health.suspicion import has_foreign_mark, is_suspect
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.rollout.compartments import Layout
+from nodewright.engine.writes.context import Context
+from nodewright.model.deleted_nodes import DeletedNodes
+from nodewright.model.health import NodeHealth, health_of
+from nodewright.model.health_record import HealthRecord, Origin, UnprovenNode
+from nodewright.model.objects import Node
+from nodewright.model.pick import DEFAULT_COMPARTMENT
+from nodewright.model.reason import Reason
+
+MOST_LOST: Final = 3
+"""This many batches in a row that lose all their nodes halt the rollout."""
+_NAMES_KEPT: Final = 100
+
+
+def observed(context: Context, node: Node, state: NodeHealth | None, before: UnprovenNode) -> UnprovenNode:
+    """Return the entry for the node as it is now. Its first removal notice freezes `sick`."""
+    scope, seen = context.scope, context.snapshot.deleted_nodes
+    if not scope.neighbours.has_notice(node):
+        return replace(before, sick=is_suspect(scope, node, state), noticed=False)
+    if before.noticed:
+        return before
+    if isinstance(seen, DeletedNodes) and (versions := seen.notices.get(node.metadata.uid)):
+        (earlier, node), state = versions, health_of(scope.name, versions[0])
+        before = replace(before, sick=is_suspect(scope, earlier, state))
+    # If a mark and the notice are first seen together, their order is unknown, and the rollout stops.
+    return replace(before, sick=before.sick or has_foreign_mark(scope, node, state), noticed=True)
+
+
+def has_failed_by_removal(context: Context, uid: str, entry: UnprovenNode) -> bool:
+    """Whether a deleted node was suspect when its first notice arrived or, without one, when it was last seen."""
+    if (last := context.snapshot.deleted_nodes.get(uid)) is None:
+        return entry.sick
+    return observed(context, last, health_of(context.cr.name, last), entry).sick
+
+
+def origin_of(node: NodeFacts, origins: dict[str, Origin]) -> str:
+    """Add the node's baseline and batch to `origins`, and return their key. Most nodes of a batch share one."""
+    state, origin = node.health, Origin(batch=_batch_of(node))
+    if state is not None:
+        origin = Origin(origin.batch, state.baseline, state.expected, state.marks)
+    key = f"{zlib.crc32(msgspec.json.encode(origin, order='sorted')):08x}"
+    origins[key] = origin
+    return key
+
+
+def with_losses(
+    context: Context,
+    record: HealthRecord,
+    lost: list[UnprovenNode],
+    nodes: Iterable[NodeFacts],
+    layout: Layout | Reason | None,
+) -> HealthRecord:
+    """Count the batches that these nodes were the last of. With `Rolling`, count the nodes."""
+    if not lost:
+        return record
+    batches = [record.origins.get(each.origin, Origin()).batch for each in lost]
+    left = {_batch_of(each) for each in nodes if each.pick and not each.pick.new and (each.unproven or each.complete)}
+    left |= {record.origins.get(each.origin, Origin()).batch for each in record.unproven.values()}
+    losses = dict(losses_of(record))
+    for batch in dict.fromkeys(batches):
+        is_rolling = _rolling_budget(context, layout, batch[0]) > 0
+        losses[batch[0]] = losses.get(batch[0], 0) + (batches.count(batch) if is_rolling else batch not in left)
+    names = (*record.lost, *(each.name for each in lost))[-_NAMES_KEPT:]
+    return replace(record, lost=names, losses=losses, failures=record.failures + len(lost))
+
+
+def losses_of(record: HealthRecord) -> Mapping[str, int]:
+    """Return `losses`. An earlier release counted each node in `lost`."""
+    return record.losses or ({"": len(record.lost)} if record.lost else {})
+
+
+def has_lost_too_many(context: Context, record: HealthRecord, layout: Layout | Reason | None) -> bool:
+    """Whether the losses halt the rollout. With `Rolling`, a compartment's budget counts as one batch."""
+    losses = losses_of(record).items()
+    return sum(count // (_rolling_budget(context, layout, name) or 1) for name, count in losses) >= MOST_LOST
+
+
+def _rolling_budget(context: Context, layout: Layout | Reason | None, name: str) -> int:
+    """Return the budget of a compartment with `Rolling`, or 0 if the compartment has batches."""
+    compartment = layout.compartments.get(name) if isinstance(layout, Layout) else None
+    if compartment is None or compartment.unlimited or compartment.strategy is not None:
+        return 0
+    return max(1, compartment.ceiling) if context.scope.spec.pacing is Pacing.ROLLING else 0
+
+
+def _batch_of(node: NodeFacts) -> tuple[str, int, int]:
+    pick = node.pick
+    return (DEFAULT_COMPARTMENT, 0, 0) if pick is None else (pick.compartment, pick.rollout, pick.batch)
