@@ -60,6 +60,7 @@ nav:
       - spec/lifecycle.md
       - spec/migration.md
       - spec/observability.md
+      - spec/other-controllers.md
       - spec/revert.md
       - spec/rollback.md
       - spec/rollout.md

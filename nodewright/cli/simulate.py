@@ -34,6 +34,7 @@ from nodewright.simulator.policy_nodes import parse_domains, policy_notes, with_
 from nodewright.simulator.report import render
 from nodewright.simulator.simulated_hosts import HostRule
 from nodewright.simulator.simulated_machines import FailRule, parse_fail_rule
+from nodewright.simulator.simulated_neighbours import NeighbourRule
 from nodewright.simulator.simulation_run import Played, Request, play
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.words import counted, printable
@@ -207,6 +208,7 @@ def _request(options: Options, manifests: Manifests, later: tuple[Later, ...]) -
         start=_start(options, all_of),
         rules=[each for each in rules if isinstance(each, Rule)],
         health_rules=[each for each in rules if isinstance(each, HealthRule)],
+        neighbour_rules=[each for each in rules if isinstance(each, NeighbourRule)],
         host_rules=[each for each in rules if isinstance(each, HostRule)],
         seed=options.seed,
         durations=_durations(options),

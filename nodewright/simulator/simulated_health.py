@@ -178,7 +178,7 @@ class SimulatedHealth:
         now = rfc3339(self._cluster.clock.now().timestamp())
         self._reports += 1
         # Pods and hooks are simulated in memory, so this condition is what triggers a reconcile.
-        conditions = [{"type": "SimulatedHealth", "status": "True", "message": f"report {self._reports}"}]
+        conditions = [{"type": f"{keys.PREFIX}SimulatedHealth", "status": "True", "message": f"report {self._reports}"}]
         status: dict[str, Any] = {"conditions": conditions}
         if (wanted := check.condition) is not None:
             other = "False" if wanted.status == "True" else "True"

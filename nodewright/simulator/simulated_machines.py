@@ -10,13 +10,14 @@ from nodewright.simulator.embedded_cluster import SimulatedCluster
 from nodewright.simulator.health_rules import HealthRule, parse_health_rule
 from nodewright.simulator.simulated_health import SimulatedHealth
 from nodewright.simulator.simulated_hosts import HostRule, SimulatedHosts, parse_host_rule
+from nodewright.simulator.simulated_neighbours import NeighbourRule, SimulatedNeighbours, parse_neighbour_rule
 
-FailRule = Rule | HealthRule | HostRule
+FailRule = Rule | HealthRule | HostRule | NeighbourRule
 
 
 def parse_fail_rule(text: str) -> FailRule:
-    """Parse a `--fail` rule for containers, health checks or hosts. Raises ValueError for an invalid rule."""
-    return parse_health_rule(text) or parse_host_rule(text) or parse_rule(text)
+    """Parse a `--fail` rule for containers, checks, hosts or other controllers. Raises ValueError if invalid."""
+    return parse_health_rule(text) or parse_host_rule(text) or parse_neighbour_rule(text) or parse_rule(text)
 
 
 class SimulatedMachines:
@@ -39,11 +40,13 @@ class SimulatedMachines:
         of_hosts = [each for each in rules if isinstance(each, HostRule)]
         self.health = SimulatedHealth(cluster, specs, of_health, approves=not is_interactive)
         self.hosts = SimulatedHosts(specs, of_hosts, now, defers_drift=is_interactive)
+        self.neighbours = SimulatedNeighbours(cluster, specs, [it for it in rules if isinstance(it, NeighbourRule)])
 
     def played(self, snapshot: Snapshot) -> Snapshot:
         """Add the simulated health. The rules follow the effective spec, which a rollback changes."""
         if snapshot.cr.spec is not None:
             self._specs[snapshot.cr.name] = snapshot.cr.spec
+        self.neighbours.policies = snapshot.maintenance
         return self.health.added_to(snapshot)
 
     def observe(self, cr: str, outcomes: Mapping[str, NodeOutcome]) -> None:
@@ -51,7 +54,8 @@ class SimulatedMachines:
         if cr in self._specs:
             self.health.observe(cr, outcomes)
             self.hosts.observe(cr, outcomes)
+            self.neighbours.observe(cr, outcomes)
 
     def never_applied(self) -> list[str]:
-        """Return the text of each rule for health checks or hosts that has matched nothing."""
-        return [*self.health.never_applied(), *self.hosts.never_applied()]
+        """Return the text of each rule for health checks, hosts or other controllers that has matched nothing."""
+        return [*self.health.never_applied(), *self.hosts.never_applied(), *self.neighbours.never_applied()]

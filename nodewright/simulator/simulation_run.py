@@ -88,6 +88,7 @@ class Request:
     """The time limit, in virtual seconds."""
     statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The status of each NodeWright in the real cluster, so that the simulation continues with the current batches.
+    neighbour_rules: Sequence[NeighbourRule] = ()
 
     A rollout that is stopped in the real cluster also stays stopped in the simulation.
     """
@@ -213,7 +214,7 @@ class _Simulation:
             ledger=TimelineLedger(self._timeline, lambda span: listener.ended(self._now(), span)),
             all_namespaces=bool(request.pods.pods),
         )
-        rules: list[FailRule] = [*request.health_rules, *request.host_rules]
+        rules: list[FailRule] = [*request.health_rules, *request.host_rules, *request.neighbour_rules]
         self._machines = SimulatedMachines(self._cluster, self._nodewrights, rules, self._now)
         self._hosts = self._machines.hosts
         self._admission = AdmissionWarnings()
@@ -381,6 +382,7 @@ class _Simulation:
         while True:
             await asyncio.sleep(LOOK_SECONDS)
             now = self._now()
+            timeline.drop(self._machines.neighbours.removed)
             self._read_compartments()
             self._listener.looked(now)
             self._cluster.server.expire_window(NODEWRIGHT)  # large statuses would otherwise pile up in the window
@@ -398,7 +400,7 @@ class _Simulation:
                 self._skip_to(opening)
             elif self._left and self._all_complete():
                 self._skip_to(self._request.later[-self._left].at)
-            if self._left or opening is not None:
+            if self._left or opening is not None or self._machines.neighbours.is_holding():
                 continue
             still = now - max(timeline.changed_at, self._hosts.found_at)
             if still > patience or (still > STILL_SECONDS and not self._something_runs()):
@@ -486,7 +488,11 @@ class _Simulation:
             ),
             edits=tuple(self._timeline.edits),
             notes=self._request.notes,
-            warnings=(*dict.fromkeys(self._admission.found), *self._hosts.warnings()),
+            warnings=(
+                *dict.fromkeys(self._admission.found),
+                *self._hosts.warnings(),
+                *self._machines.neighbours.warnings(),
+            ),
             assumed=self._request.durations.described(each.stage for cr in crs for each in cr.stages),
             unused_rules=(*(rule.text for rule in unused), *self._machines.never_applied()),
         )

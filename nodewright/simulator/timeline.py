@@ -4,7 +4,7 @@ The simulated kubelets report the containers that ran, through their `Ledger`. E
 why nodes are waiting. Times are virtual seconds since the start of the rollout.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from controller_runtime.testing.ledger import Entry, Event, Ledger
@@ -246,6 +246,12 @@ class Timeline:
         track = self.tracks.get(cr, {}).get(node)
         if track is not None and not track.spans:
             del self.tracks[cr][node]
+
+    def drop(self, nodes: Sequence[str]) -> None:
+        """Drop the histories of nodes that have been deleted."""
+        for tracks in self.tracks.values():
+            for node in nodes:
+                tracks.pop(node, None)
 
     # --- what budgets hold -----------------------------------------------------------------------------------------
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.api.status import Status
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import chosen, known
 from nodewright.cli.cluster.revisions import author
@@ -18,6 +19,7 @@ from nodewright.model.health_record import HealthRecord
 from nodewright.model.node_plan import NodePatch
 from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.pick import pick_of
+from nodewright.model.reason import Code
 from nodewright.words import counted, shortened
 
 
@@ -60,7 +62,26 @@ async def accept(session: Session, name: str, wanted: Sequence[str], *, yes: boo
 
     planned = await _changes(session, name, wanted, passed, "accepted", "is not verifying, soaking or failed")
     question = f"Accept {counted(len(planned), 'node')} as healthy, and return to service those with no stage left?"
-    return await changes.carry_out(session, planned, question=question, yes=yes)
+    code = await changes.carry_out(session, planned, question=question, yes=yes)
+    for note in await _still_cordoned(session, name, wanted):
+        session.printer.note(note)
+    return code
+
+
+async def _still_cordoned(session: Session, name: str, wanted: Sequence[str]) -> list[str]:
+    """Return a note for each accepted node that keeps its cordon, because it is held or half changed."""
+    sight = await look(session, name)
+    if (cr := sight.cr(name)) is None:
+        return []
+    notes, outcomes = [], sight.plan(cr).outcomes
+    for node in chosen(list(sight.stores.nodes.values()), wanted):
+        state, outcome = health_of(name, node), outcomes.get(node.name)
+        if state is None or state.accepted is None or outcome is None or outcome.status is not Status.BLOCKED:
+            continue
+        if (why := outcome.reason) is not None and keys.cordon_key(name) in node.metadata.annotations:
+            left = "" if why.code is Code.HELD_BY_CONTROLLER else "it has stages left, and "
+            notes.append(f"{node.name} stays cordoned: {left}{why.text}; unblocks when {why.release}")
+    return notes
 
 
 async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Change | None, str]:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
 from controller_runtime.transport import Absent, ApiError, Forbidden, TransportError
-from nodewright.cli.check import cluster, operator, policies
+from nodewright.cli.check import cluster, operator, other_controllers, policies
 from nodewright.cli.check.result import Fix, Installation, Result, Verdict
 from nodewright.cli.cluster import namespaces
 from nodewright.cli.cluster.session import Session, explained
@@ -30,6 +30,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "RBAC": cluster.permissions,
     "Pod Security": cluster.pod_security,
     "MaintenancePolicies": policies.maintenance_policies,
+    "Other controllers": other_controllers.other_controllers,
 }
 _COLOURS: Final = {Verdict.OK: "complete", Verdict.WARNING: "blocked", Verdict.FAILED: "erroring"}
 _INDENT: Final = 9

@@ -96,6 +96,8 @@ class _Held:
         if not is_at_work(node) and phase is not Phase.TIMED_OUT:
             if situation.holds.everywhere is None and not _continues(situation, node):
                 self.nodes[node.name] = closure
+            if closure.is_closed and _was_blocked_in_its_drain(node):
+                self.give_back[node.name] = closure.reason
             return
         if not is_disruptive(situation.scope, node) or has_begun_disruption(situation.scope, node):
             return
@@ -108,6 +110,12 @@ class _Held:
                 self.parked.add(node.name)
             elif phase is not Phase.UNKNOWN or _knows_protected_pods(situation):
                 self.give_back[node.name] = closure.reason
+
+
+def _was_blocked_in_its_drain(node: NodeFacts) -> bool:
+    """Whether the node could resume under its cordon, after a hold or a taint stopped it before its first stage."""
+    is_resuming = membership_of(node) is Membership.RESUMING and node.pick is not None and not node.pick.has_failed
+    return is_resuming and node.own_cordon and not node.unproven
 
 
 def _knows_protected_pods(situation: Situation) -> bool:

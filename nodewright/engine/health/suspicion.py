@@ -12,6 +12,11 @@ from nodewright.model.neighbours import NOTICE_CONDITIONS
 from nodewright.model.objects import KUBELET_CONDITIONS, Node
 
 _OF_A_SHUTDOWN: Final = ("condition ", "taint node.kubernetes.io/", "taint node.cloudprovider.kubernetes.io/")
+_PROBLEMS: Final = KUBELET_CONDITIONS | {
+    "KernelDeadlock", "ReadonlyFilesystem", "CorruptDockerOverlay2", "FrequentUnregisterNetDevice",
+    "FrequentKubeletRestart", "FrequentDockerRestart", "FrequentContainerdRestart",
+}  # fmt: skip
+"""The conditions of the kubelet and of node-problem-detector. On a new node, they appear after the baseline."""
 
 
 def marks_of(scope: Scope, node: Node) -> tuple[str, ...]:
@@ -54,7 +59,9 @@ def _conditions(scope: Scope, node: Node) -> Iterator[str]:
     checks = scope.spec.health.checks if scope.spec.health is not None else ()
     wanted = {(each.condition.type, each.condition.status) for each in checks if each.condition}
     for each in node.status.conditions:
-        is_well = each.type in KUBELET_CONDITIONS and each.status == ("True" if each.type == "Ready" else "False")
+        is_well = (
+            each.status == "True" if each.type.endswith("Ready") else each.status == "False" and each.type in _PROBLEMS
+        )
         is_apart = each.type in NOTICE_CONDITIONS or each.type.startswith(keys.PREFIX)
         if not (is_well or is_apart or (each.type, each.status) in wanted):
             yield f"condition {each.type}={each.status}"

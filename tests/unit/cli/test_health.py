@@ -9,6 +9,7 @@ import yaml
 from nodewright.api import keys
 from nodewright.api.crd import DIRECTORY
 from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.cli.check.other_controllers import KNOWN
 from nodewright.engine.rollout.revision import revision_of
 from nodewright.model import health_record
 from nodewright.model.health_record import FailedNode, HealthRecord
@@ -143,3 +144,40 @@ def test_a_fail_rule_halts_the_simulated_rollout(world: World, manifest: Path, r
 def test_a_bad_health_rule_is_quoted_as_written(world: World, rule: str) -> None:
     done = world.run(f"simulate {SAMPLE} --fail {rule}")
     assert (done.code, repr(rule) in done.err) == (2, True)
+
+
+OTHERS = SAMPLE.with_name("other-controllers.yaml")
+
+
+def test_a_simulated_reclaim_does_not_halt_the_rollout(world: World, manifest: Path) -> None:
+    """OTH-8."""
+    done = world.run(f"simulate {manifest} --nodes 2 --duration 5s --fail node=node-0001:reclaim=200 -o json")
+    assert (done.code, done.json["nodewrights"][0]["status"]) == (0, "complete"), done.err
+    assert "1 node reclaimed" in done.out
+
+
+@pytest.mark.parametrize("has_policy", [True, False])
+def test_a_simulated_quarantine_holds_the_node_if_a_policy_names_it(world, manifest, has_policy) -> None:
+    """OTH-7, OTH-8."""
+    done = world.run(f"simulate {manifest} {OTHERS if has_policy else ''} --nodes 1 --fail :quarantine=3000 -o json")
+    assert (done.code, done.json["seconds"] > 3000, "ignored the quarantine" in done.out) == (
+        0,
+        has_policy,
+        not has_policy,
+    )
+
+
+def test_the_sample_covers_every_controller_that_check_knows() -> None:
+    """OTH-7."""
+    assert [each.name for each in KNOWN if each.key not in OTHERS.read_text()] == []
+
+
+def test_accept_says_why_a_half_changed_node_stays_cordoned(world: World) -> None:
+    """HLT-8, GUA-7."""
+    rollout(world, "failed")
+    state = state_text(entry() | {"stage": "apply"})
+    annotations = {keys.cordon_key("demo"): "true", keys.node_state_key("demo"): state}
+    spec = {"unschedulable": True, "taints": [{"key": "broken", "effect": "NoSchedule"}]}
+    world.patch("/api/v1/nodes/gpu-0", {"metadata": {"annotations": annotations}, "spec": spec})
+    done = world.run("health accept demo gpu-0 -y")
+    assert (done.code, "gpu-0 stays cordoned: it has stages left, and taint not tolerated" in done.err) == (0, True)

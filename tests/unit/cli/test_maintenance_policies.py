@@ -147,3 +147,17 @@ def test_check_finds_policies_that_hold_nodes_by_mistake(cluster: World, spec: d
     cluster.load(policy("other", **spec))
     (found,) = [each for each in cluster.run("check -o json").json if each["check"] == "MaintenancePolicies"]
     assert (found["result"].lower(), text in found["message"]) == (verdict, True)
+
+
+@pytest.mark.parametrize(
+    ("selector", "verdict"), [(None, "warning"), ({"a": "b"}, "warning"), ({}, "ok")], ids=["none", "elsewhere", "here"]
+)
+def test_check_names_a_controller_that_no_policy_covers(cluster: World, selector: dict | None, verdict: str) -> None:
+    """OTH-7."""
+    key = "nvidia.com/gpu-driver-upgrade-state"
+    cluster.node("marked", labels={key: "upgrade-done"})
+    if selector is not None:
+        holds = [{"name": "gpu", "label": key, "values": ["drain-required"]}]
+        cluster.load(policy(nodeSelector={"matchLabels": selector}, otherControllers={"holds": holds}))
+    (found,) = [each for each in cluster.run("check -o json").json if each["check"] == "Other controllers"]
+    assert (found["result"], "the GPU operator" in found["message"]) == (verdict, True)

@@ -145,6 +145,8 @@ def test_what_the_baseline_has_and_what_only_steers_pods_make_no_node_suspect():
     world.wait(100)
     world.taint("a", BROKEN, ("DeletionCandidateOfClusterAutoscaler", "PreferNoSchedule"))
     world.change_node("a", unschedulable=True)
+    world.report("a", "KernelDeadlock", "False")
+    world.report("a", "StorageReady", "True")
     world.run()
     world.delete_node("a")
     assert (is_halted(world), world.ran("apply")) == (False, "ab")
@@ -164,7 +166,7 @@ def test_a_baseline_of_an_earlier_release_makes_no_node_suspect(moment, is_annou
     """OTH-1: it has no taints or conditions, and its record has two fields for each unproven node."""
     world = Guarded().hang("a", moment)
     world.taint("a", BROKEN)
-    world.report("a", "KernelDeadlock", "False")
+    world.report("a", "XidError", "False")
     world.roll(soak="1h", more=TOLERANT)
     world.wait(100)
     key, uid = keys.health_key(CR_NAME), world.nodes["a"].metadata.uid

@@ -199,6 +199,55 @@ spec:
                   - name
                   - from
                 x-kubernetes-list-type: atomic
+              otherControllers:
+                description: How rollouts share the nodes with autoscalers, health agents and other operators.
+                type: object
+                properties:
+                  holds:
+                    description: A node with one of these marks is unavailable, starts no change, and keeps a rollout's cordon.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        name:
+                          description: Name of the hold, shown in conditions.
+                          type: string
+                          minLength: 1
+                          maxLength: 63
+                        label:
+                          description: Key of a node label.
+                          type: string
+                        annotation:
+                          description: Key of a node annotation.
+                          type: string
+                        condition:
+                          description: Type of a node condition.
+                          type: string
+                        values:
+                          description: Values that hold the node. Defaults to any value, or to True for a condition.
+                          type: array
+                          items:
+                            type: string
+                          x-kubernetes-list-type: atomic
+                      required:
+                      - name
+                      x-kubernetes-validations:
+                      - rule: '(has(self.label) ? 1 : 0) + (has(self.annotation) ? 1 : 0) + (has(self.condition) ? 1 : 0)
+                          == 1'
+                        message: needs exactly one of label, annotation and condition
+                    x-kubernetes-list-type: atomic
+                    maxItems: 64
+                  removalTaints:
+                    description: Keys of further taints that announce the removal of a node.
+                    type: array
+                    items:
+                      type: string
+                    x-kubernetes-list-type: atomic
+                  labelsDuringChange:
+                    description: Labels that a node has while a rollout has cordoned it.
+                    type: object
+                    additionalProperties:
+                      type: string
             default: {}
           status:
             description: The status that the operator reports. Editing it has no effect.
@@ -211,7 +260,7 @@ spec:
                 description: Number of nodes that the policy selects, excluding new nodes.
                 type: integer
               unavailableNodes:
-                description: Number of matched nodes that a rollout is disrupting, or that are unschedulable or not Ready.
+                description: Number of matched nodes that a rollout is disrupting, or that are cordoned, held or not Ready.
                 type: integer
               room:
                 description: How many more nodes may become unavailable. Absent if maxUnavailable is unset.

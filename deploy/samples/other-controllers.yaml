@@ -1,0 +1,37 @@
+# Share the nodes with health agents and other operators. Keep the entries of those that you run.
+# Try it:
+#   nodewright simulate deploy/samples/gpu-driver.yaml deploy/samples/other-controllers.yaml \
+#     --nodes 4 --fail node=node-0001:quarantine=1800
+apiVersion: nodewright.nvidia.com/v1alpha1
+kind: MaintenancePolicy
+metadata:
+  name: other-controllers
+spec:
+  otherControllers:
+    holds:
+      - name: nvsentinel # it takes an uncordon as the end of its repair
+        annotation: quarantineHealthEvent
+      - name: gpu-operator
+        label: nvidia.com/gpu-driver-upgrade-state
+        values:
+          - cordon-required
+          - wait-for-jobs-required
+          - pod-deletion-required
+          - drain-required
+          - pod-restart-required
+          - validation-required
+          - uncordon-required
+      - name: network-operator
+        label: nvidia.com/ofed-driver-upgrade-state
+        values:
+          - cordon-required
+          - wait-for-jobs-required
+          - pod-deletion-required
+          - drain-required
+          - pod-restart-required
+          - uncordon-required
+      - name: kured # it needs --annotate-nodes
+        annotation: weave.works/kured-reboot-in-progress
+    labelsDuringChange: # these two would take a rollout's reboot for a fault
+      k8saas.nvidia.com/ManagedByNVSentinel: "false"
+      remediation.medik8s.io/exclude-from-remediation: "true"
