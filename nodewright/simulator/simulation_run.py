@@ -88,7 +88,6 @@ class Request:
     """The time limit, in virtual seconds."""
     statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The status of each NodeWright in the real cluster, so that the simulation continues with the current batches.
-    neighbour_rules: Sequence[NeighbourRule] = ()
 
     A rollout that is stopped in the real cluster also stays stopped in the simulation.
     """
@@ -96,6 +95,7 @@ class Request:
     """When the rollout starts, in seconds since the epoch."""
     is_reviewed: bool = False
     """Whether the caller has already shown the admission warnings about `manifests`."""
+    neighbour_rules: Sequence[NeighbourRule] = ()
 
     @property
     def all_manifests(self) -> list[Manifests]:

@@ -175,7 +175,7 @@ def test_the_sample_covers_every_controller_that_check_knows() -> None:
 def test_accept_says_why_a_half_changed_node_stays_cordoned(world: World) -> None:
     """HLT-8, GUA-7."""
     rollout(world, "failed")
-    state = state_text(entry() | {"stage": "apply"})
+    state = state_text(entry(stage="apply"))
     annotations = {keys.cordon_key("demo"): "true", keys.node_state_key("demo"): state}
     spec = {"unschedulable": True, "taints": [{"key": "broken", "effect": "NoSchedule"}]}
     world.patch("/api/v1/nodes/gpu-0", {"metadata": {"annotations": annotations}, "spec": spec})

@@ -52,6 +52,9 @@ class HealthWorld(World):
     def gpus(self, node: str, count: int) -> None:
         self._report(node, allocatable={GPU: str(count)})
 
+    def machine(self, node: str, provider_id: str) -> None:
+        self.nodes[node] = replace(self.nodes[node], spec=replace(self.nodes[node].spec, provider_id=provider_id))
+
     def report(self, node: str, type_: str, status: str) -> None:
         others = tuple(each for each in self.nodes[node].status.conditions if each.type != type_)
         self._report(node, conditions=(*others, Condition(type_, status, last_transition_time=self.stamp())))

@@ -246,5 +246,6 @@ def test_each_way_out_releases_the_node_and_removes_its_state(way: str, gpus: in
     else:
         world.roll(more={"nodeSelectors": {"matchLabels": {"pool": "cpu"}}})
     world.run()
-    assert (world.cordoned(), world.phases()) == ([], {})
+    assert (world.cordoned(), keys.health_key(CR_NAME) in world.nodes["a"].metadata.annotations) == ([], False)
+    assert bool(world.phases()) is (way == "delete")  # OTH-4
     assert world.status("a") == ("complete" if way == "remove health" else None)

@@ -84,6 +84,7 @@ def test_a_replaced_node_keeps_counting_until_a_resume() -> None:
     world.run()
     world.delete_node("a")
     world.add_node("a")
+    world.machine("a", "aws:///another")
     world.restart()
     world.wait(100)
     assert world.says("RolloutStopped") == "TooManyFailures", "a resume forgives only nodes that are gone by then"

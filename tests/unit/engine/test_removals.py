@@ -253,15 +253,11 @@ def test_a_node_is_protected_from_autoscalers_for_as_long_as_it_soaks():
 
 def with_bad_canary(seconds=800, provider=""):
     world = Guarded()
-    set_provider(world, provider)
+    world.machine("a", provider)
     world.roll()
     world.gpus("a", 7)
     world.wait(seconds)
     return world
-
-
-def set_provider(world, provider):
-    world.nodes["a"] = replace(world.nodes["a"], spec=replace(world.nodes["a"].spec, provider_id=provider))
 
 
 @pytest.mark.parametrize("seconds", [10, 800], ids=["verifying", "failed"])
@@ -289,7 +285,7 @@ def register_again(world, provider, *, reconciles=True):
         world.restart()
     world.add_node("a", pool="gpu")
     world.gpus("a", 7)
-    set_provider(world, provider)
+    world.machine("a", provider)
 
 
 @pytest.mark.parametrize("reconciles", [True, False])
@@ -311,7 +307,7 @@ def test_a_node_that_registers_again_keeps_its_failure_and_its_baseline(provider
 def test_a_lost_node_keeps_its_baseline_only_on_the_same_machine(provider, phase):
     """OTH-4."""
     world = Guarded("a").hang("a")
-    set_provider(world, "aws:///i-1")
+    world.machine("a", "aws:///i-1")
     world.roll()
     register_again(world, provider)
     world.release()
