@@ -127,3 +127,5 @@ class Reason(msgspec.Struct, frozen=True, gc=False):
     """The PodDisruptionBudgets that block the drain, as `namespace/name`."""
     field: str = ""
     """The field of the spec that must change to end the wait."""
+    approval: str = ""
+    """The value of the annotation that grants the pending approval."""

@@ -1,7 +1,6 @@
 """Simulates the inputs of health checks, and grants approvals. Checks pass unless a rule fails them (HLT-12)."""
 
 import asyncio
-import re
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -26,7 +25,6 @@ from nodewright.words import counted
 
 AMOUNT: Final = "8"
 """The amount of an allocatable resource that a node gets if a health check needs it and the node reports none."""
-_APPROVAL: Final = re.compile(rf"{re.escape(keys.APPROVED)}=(\S+)")
 
 
 def health_notes(specs: Mapping[str, NodeWrightSpec]) -> tuple[str, ...]:
@@ -141,7 +139,7 @@ class SimulatedHealth:
         for name, outcome in outcomes.items():
             code = None if outcome.reason is None else outcome.reason.code
             if self._approves and code is Code.APPROVAL_REQUIRED and outcome.reason is not None:
-                loop.call_soon(self._approve, cr, outcome.reason.release)
+                loop.call_soon(self._approve, cr, outcome.reason.approval)
             if self._codes.get((cr, name)) is code:
                 continue
             self._codes[cr, name] = code
@@ -197,11 +195,10 @@ class SimulatedHealth:
             (self.denied.discard if rule is None else self.denied.add)((check.hook, node.name))
         self._cluster.patch(f"/api/v1/nodes/{node.name}/status", {"status": status}, "strategic-merge-patch")
 
-    def _approve(self, cr: str, release: str) -> None:
-        found = _APPROVAL.search(release)
-        if found is not None and self._approved.get(cr) != found[1]:
-            self._approved[cr] = found[1]
-            body = {"metadata": {"annotations": {keys.APPROVED: found[1]}}}
+    def _approve(self, cr: str, value: str) -> None:
+        if value and self._approved.get(cr) != value:
+            self._approved[cr] = value
+            body = {"metadata": {"annotations": {keys.APPROVED: value}}}
             self._cluster.patch(NODEWRIGHT.path(name=cr), body, "merge-patch")
 
 

@@ -35,6 +35,7 @@ from nodewright.simulator.schedule import schedule_of
 from nodewright.simulator.simulated_health import health_notes, resource_notes, with_resources
 from nodewright.simulator.simulated_hosts import HostRule
 from nodewright.simulator.simulated_machines import FailRule, SimulatedMachines
+from nodewright.simulator.simulated_neighbours import NeighbourRule
 from nodewright.simulator.simulated_operator import real_operator
 from nodewright.simulator.simulated_warnings import AdmissionWarnings
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads

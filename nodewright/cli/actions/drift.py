@@ -14,15 +14,16 @@ from nodewright.cli.cluster.found import Known, OnNode, is_ignored, known
 from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import look, operator_settings
+from nodewright.cli.explain.policies import read_policies
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import DryRun
 from nodewright.cli.output.printer import Column, Table, age
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.install_lane import is_complete
-from nodewright.engine.node.unproven import is_being_removed
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.predecessors import is_deleting, is_held
 from nodewright.model.inspection import DEADLINE_SECONDS, Change, Finding, Result, parse
+from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
@@ -131,9 +132,9 @@ async def _inspect(session: Session, found: Known, *, is_named: bool) -> None:
     else:
         operations = map_operations("/metadata/annotations", cr.meta.annotations, {keys.INSPECT_NOW: request})
         await session.patch(resources.NODEWRIGHT, cr.name, list(operations))
-        await _await_results(
-            session, Scope.of(cr, found.spec, await operator_settings(session, await session.namespace()))
-        )
+        settings = await operator_settings(session, await session.namespace())
+        neighbours = Neighbours.of(each.policy for each in await read_policies(session))
+        await _await_results(session, Scope.of(cr, found.spec, settings, neighbours))
 
 
 async def _await_results(session: Session, scope: Scope) -> None:
@@ -159,7 +160,9 @@ async def _await_results(session: Session, scope: Scope) -> None:
 def _is_awaited(cr: Known, scope: Scope, node: Node) -> bool:
     if not cr.selects(node) or OnNode(node, cr.name, cr.spec).status != Status.COMPLETE:
         return False
-    if is_ignored(node) or not is_ready(node) or is_being_removed(node) or any(scope.untolerated(node.spec.taints)):
+    if is_ignored(node) or not is_ready(node) or any(scope.untolerated(node.spec.taints)):
+        return False
+    if scope.neighbours.has_notice(node) or scope.neighbours.holds(node):
         return False
     findings = parse(node.metadata.annotations.get(scope.keys.inspect))
     request = cr.object.metadata.annotations.get(keys.INSPECT_NOW)

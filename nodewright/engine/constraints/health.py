@@ -163,6 +163,7 @@ def _approval(situation: Situation, review: Review) -> Reason:
         f"batch {batch} of revision {revision} has finished and needs an approval",
         f"the NodeWright has the annotation {keys.APPROVED}={review.record.request}",
         command=f"kubectl nodewright approve {situation.scope.name}",
+        approval=review.record.request,
     )
 
 

@@ -4,10 +4,10 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
-from nodewright.engine.health.suspicion import marks_of
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies, expected_checks, is_unconfirmed, is_unverified, with_reboots
 from nodewright.engine.node.if_needed import changes_nothing
+from nodewright.engine.node.marks import marks_of
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unproven import half_done
 from nodewright.engine.rollout.decision import Decision, Role

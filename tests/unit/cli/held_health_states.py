@@ -93,6 +93,17 @@ def an_autoscaler_removes_it() -> Shown:
     return world
 
 
+@state("HeldByController", "held by agent", "releases the node", DESCRIBE)
+def another_controller_holds_it() -> Shown:
+    """OTH-5"""
+    world = Shown("n1")
+    world.maintain(otherControllers={"holds": [{"name": "agent", "label": "sick"}]})
+    world.label("n1", sick="yes")
+    world.cr(packages={"driver": package()})
+    world.run()
+    return world
+
+
 @state("DevicesUnknown", "ResourceSlices of gpu.example.com", "1.34", "kubectl get resourceslices")
 def the_operator_cannot_list_devices() -> Shown:
     """HLT-1"""

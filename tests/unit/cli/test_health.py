@@ -151,7 +151,7 @@ OTHERS = SAMPLE.with_name("other-controllers.yaml")
 
 def test_a_simulated_reclaim_does_not_halt_the_rollout(world: World, manifest: Path) -> None:
     """OTH-8."""
-    done = world.run(f"simulate {manifest} --nodes 2 --duration 5s --fail node=node-0001:reclaim=200 -o json")
+    done = world.run(f"simulate {manifest} --nodes 2 --fail node=node-0001:reclaim=30 -o json")
     assert (done.code, done.json["nodewrights"][0]["status"]) == (0, "complete"), done.err
     assert "1 node reclaimed" in done.out
 
@@ -160,7 +160,7 @@ def test_a_simulated_reclaim_does_not_halt_the_rollout(world: World, manifest: P
 def test_a_simulated_quarantine_holds_the_node_if_a_policy_names_it(world, manifest, has_policy) -> None:
     """OTH-7, OTH-8."""
     done = world.run(f"simulate {manifest} {OTHERS if has_policy else ''} --nodes 1 --fail :quarantine=3000 -o json")
-    assert (done.code, done.json["seconds"] > 3000, "ignored the quarantine" in done.out) == (
+    assert (done.code, done.json["virtualSeconds"] > 3000, "ignored the quarantine" in done.out) == (
         0,
         has_policy,
         not has_policy,

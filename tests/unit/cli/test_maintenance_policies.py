@@ -161,3 +161,14 @@ def test_check_names_a_controller_that_no_policy_covers(cluster: World, selector
         cluster.load(policy(nodeSelector={"matchLabels": selector}, otherControllers={"holds": holds}))
     (found,) = [each for each in cluster.run("check -o json").json if each["check"] == "Other controllers"]
     assert (found["result"], "the GPU operator" in found["message"]) == (verdict, True)
+
+
+def test_plan_names_the_hold_of_a_node(world: World) -> None:
+    """OTH-5."""
+    world.namespace(NAMESPACE)
+    world.load(maintenance_policy_crd())
+    world.load(policy(otherControllers={"holds": [{"name": "agent", "label": "sick"}]}))
+    world.node("free")
+    world.node("held", labels={"sick": "yes"})
+    (found,) = world.run(f"plan -f {KERNEL} -o json").json
+    assert found["held"] == {"held": "HeldByController: the node is held by agent (label sick)"}
