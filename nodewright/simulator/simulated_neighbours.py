@@ -74,7 +74,9 @@ class SimulatedNeighbours:
                 continue
             self._decided.add((cr, name))
             packages = self._specs[cr].packages.items()
-            steps = [Step(node=name, pod=name, cr=cr, package=key, version=each.version) for key, each in packages]
+            steps = [
+                Step(node=name, pod=name, cr=cr, package=key, version=it.version, container=key) for key, it in packages
+            ]
             if rule := next((each for each, rules in self._rules if any(map(rules.decide, steps))), None):
                 act = self._reclaim if rule.reclaims else self._quarantine
                 self._tasks[name] = asyncio.get_running_loop().create_task(act(name, rule.seconds))
