@@ -313,6 +313,14 @@ def maintenance_policies() -> Iterator[Case]:
         ("WIN-10", {"windows": [{}, {"start": "9:00", "duration": "2d"}], "minRemaining": "soon"}),
         ("WIN-10", {"windows": [{"start": "09:00", "duration": "1h"}], "minRemaining": "1h"}),
         ("WIN-10", {"freezes": [{"from": "2027-03-01", "until": "later"}, {"name": "a", "from": noon, "until": noon}]}),
+        ("OTH-5", {"otherControllers": {"holds": [{}, {"name": "a", "condition": "Busy", "values": ["yes"]}]}}),
+        ("OTH-5", {"otherControllers": {"holds": [{"name": "a", "label": key} for key in ("a b", keys.IGNORE_LABEL)]}}),
+        ("OTH-2", {"otherControllers": {"removalTaints": ["node.kubernetes.io/unreachable"]}}),
+        ("OTH-6", {"otherControllers": {"labelsDuringChange": {keys.IGNORE_LABEL: "true"}}}),
+        (
+            "OTH-6",
+            {"nodeSelector": {"matchLabels": {"a": "b"}}, "otherControllers": {"labelsDuringChange": {"a": "c"}}},
+        ),
     ):
         yield Case(rules, partial(_linted, {**head, "spec": spec}))
     for rules, spec in (
