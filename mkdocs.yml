@@ -61,6 +61,7 @@ nav:
       - spec/migration.md
       - spec/observability.md
       - spec/other-controllers.md
+      - spec/policy.md
       - spec/revert.md
       - spec/rollback.md
       - spec/rollout.md

@@ -312,7 +312,7 @@ def manifests(session: nox.Session) -> None:
     _python(session, "nodewright.api.crd")
     files = Path("deploy/chart/files")
     shutil.rmtree(files, ignore_errors=True)
-    for folder in ("crds", "deploy/cluster", "deploy/monitoring", "deploy/operator"):
+    for folder in ("crds", "deploy/cluster", "deploy/monitoring", "deploy/operator", "nodewright/manifests/policy"):
         shutil.copytree(
             folder, files / Path(folder).name, ignore=shutil.ignore_patterns("kustomization.yaml", "legacy")
         )

@@ -87,6 +87,17 @@ packageServiceAccount:
 openshift:
   enabled: false # no fixed user for the operator; package pods get an account that may use the privileged SCC
 
+packagePolicy: # what users outside exemptGroups may put in a package; see docs/security.md
+  enabled: false
+  action: Deny # or Warn
+  images: [] # registry.example.com/packages/
+  requireDigest: false
+  hostKinds: [] # sysctls
+  sysctls: [] # vm.swappiness, or net.core. for all keys below
+  env: []
+  services: [containerd, crio, kubelet, systemd-sysctl] # the units that an interrupt may restart
+  exemptGroups: []
+
 limitRange: # default resources for containers in the namespace that set none
   enabled: false
   default: {} # cpu: 500m, memory: 512Mi

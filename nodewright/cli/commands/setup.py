@@ -2,7 +2,7 @@
 
 import json
 import sys
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -46,6 +46,12 @@ def manifests(
         str | None,
         typer.Option("--agent-image", metavar="IMAGE", help="The agent's image, if not the default one."),
     ] = None,
+    package_policy: Annotated[
+        str | None,
+        typer.Option(
+            "--package-policy", metavar="FILE", help="Chart values whose packagePolicy limits what users may run."
+        ),
+    ] = None,
 ) -> None:
     """Print the manifests that install the operator: namespace, CRDs, RBAC, Deployment and webhooks.
 
@@ -69,13 +75,25 @@ def manifests(
     if "." in namespace or not (keys.is_dns_subdomain(namespace) and keys.is_label_value(namespace)):
         problem = f"{namespace!r} is not a namespace name; use up to 63 lower-case letters, digits and hyphens"
         raise typer.BadParameter(problem, param_hint="--namespace")
+    policy = [] if package_policy is None else _policy(package_policy, namespace)
     if agent_image is None:
         typer.echo("note: this project does not publish the default agent image; see --agent-image", err=True)
     objects = installation(image=image, agent_image=agent_image, namespace=namespace)
+    objects[1:1] = policy  # before the CRDs, so that no NodeWright is created unchecked
     if flags.output is Output.JSON:
         sys.stdout.write(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}, indent=2) + "\n")
     else:
         sys.stdout.write(yaml.dump_all(objects, Dumper=Dumper, sort_keys=False, explicit_start=True, width=120))
+
+
+def _policy(file: str, namespace: str) -> list[dict[str, Any]]:
+    from nodewright.manifests.package_policy import policy_objects, read_policy
+    from nodewright.manifests.reader import ManifestError
+
+    try:
+        return policy_objects(read_policy(file), namespace)
+    except ManifestError as error:
+        raise typer.BadParameter(str(error), param_hint="--package-policy") from error
 
 
 def register(app: typer.Typer) -> None:

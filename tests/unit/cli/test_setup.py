@@ -80,3 +80,39 @@ def test_the_wheel_and_the_image_build_get_every_file_that_manifests_reads(monke
         assert target == f"nodewright/manifests/bundled/{source}"
         assert f"!{source}" in (ROOT / ".dockerignore").read_text()
         assert f"COPY {source}" in (ROOT / "Dockerfile").read_text()
+
+
+def test_manifests_adds_the_package_policy_of_a_values_file_before_the_crds(world):
+    """POL-1."""
+    values = "replicas: 3\npackagePolicy: {enabled: true, action: Warn, hostKinds: [sysctls]}\n"
+    line = f"manifests --image {IMAGE} -n other"
+    namespace, policy, binding, *others = objects_in(
+        world.run(f"{line} --package-policy -", stdin=values).out, plural=""
+    )
+    variables = {each["name"]: each["expression"] for each in policy["spec"]["variables"]}
+
+    assert [namespace, *others] == objects_in(world.run(line).out, plural="")
+    assert binding["spec"] == {"policyName": policy["metadata"]["name"], "validationActions": ["Warn"]}
+    assert variables["hostKinds"] == '["sysctls"]'
+    assert variables["operator"] == '"system:serviceaccount:other:nodewright-operator"'
+
+
+@pytest.mark.parametrize(
+    ("values", "named"),
+    [
+        ("", "packagePolicy"),
+        ("enabled: true", "packagePolicy"),
+        ("packagePolicy: [", "YAML"),
+        ("packagePolicy:", "packagePolicy"),
+        ("packagePolicy: {hostKinds: [sysctls]}", "packagePolicy.enabled"),
+        ("packagePolicy: {enabled: true, hostKinds: [sysctl]}", "packagePolicy.hostKinds[0]"),
+        ("packagePolicy: {enabled: true, require_digest: true}", "packagePolicy.require_digest"),
+        ("packagePolicy: {enabled: true, images: ['']}", "packagePolicy.images[0]"),
+        ("packagePolicy: {enabled: true, sysctls: [net.core.*]}", "packagePolicy.sysctls[0]"),
+        ("packagePolicy: {enabled: true, action: deny}", "packagePolicy.action"),
+    ],
+)
+def test_a_wrong_package_policy_prints_no_manifest(world, values, named):
+    """POL-1."""
+    done = world.run(f"manifests --image {IMAGE} --package-policy -", stdin=values)
+    assert (done.code, done.out, named in done.err) == (2, "", True)

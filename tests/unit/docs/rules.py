@@ -11,7 +11,7 @@ from typing import Final
 
 from tests.unit.docs.pages import ROOT
 
-_FAMILIES: Final = "ADM|AGT|BUD|CHG|CLI|CON|GUA|HLT|HOK|HST|INS|INT|JOB|LIF|MIG|OBS|RBK|ROL|RTR|RVT|SAF|WIN|WRK"
+_FAMILIES: Final = "ADM|AGT|BUD|CHG|CLI|CON|GUA|HLT|HOK|HST|INS|INT|JOB|LIF|MIG|OBS|POL|RBK|ROL|RTR|RVT|SAF|WIN|WRK"
 _RULE: Final = re.compile(rf"\b(?:{_FAMILIES})-\d+[a-z]?\b")
 _DEFINED_RULE: Final = re.compile(rf"^- ((?:{_FAMILIES})-\d+[a-z]?) ", re.MULTILINE)
 _CASE: Final = re.compile(r"\bB\d{2,3}\b")

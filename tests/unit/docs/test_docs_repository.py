@@ -66,9 +66,9 @@ def test_the_chart_has_the_manifests_that_kustomize_applies() -> None:
     `nox -s manifests` copies them.
     """
     copies = sorted(path for path in (ROOT / "deploy/chart/files").rglob("*") if path.is_file())
-    assert {path.parent.name for path in copies} == {"crds", "cluster", "monitoring", "operator"}
+    assert {path.parent.name for path in copies} == {"crds", "cluster", "monitoring", "operator", "policy"}
     for path in copies:
-        folder = ROOT if path.parent.name == "crds" else ROOT / "deploy"
+        folder = ROOT / {"crds": "", "policy": "nodewright/manifests"}.get(path.parent.name, "deploy")
         assert path.read_text("utf-8") == (folder / path.parent.name / path.name).read_text("utf-8"), path.name
 
 
