@@ -80,6 +80,25 @@ async def test_a_preview_groups_its_results_and_leaves_nothing(s: Scenario) -> N
     assert s.cr_or_none() is None
 
 
+@scenario(within=240)
+async def test_a_warning_of_the_agent_is_shown_by_the_preview_drift_and_explain(s: Scenario) -> None:
+    """CFG-4"""
+    (node,) = await s.nodes(1)
+    tuning, warning = HOST | {"driftDetection": {}}, "sysctls[vm.swappiness]: /etc/sysctl.conf sets it"
+    await s.apply({"tuning": tuning})
+    await s.until_status("complete", within=60)
+    report = json.dumps({"result": "differs", "changes": [CHANGE], "warnings": [warning]})
+    s.rules(f"node={node},stage=inspect:fail=1,message={report}", cr="~")
+    file = s.stage.cluster.admin_kubeconfig.with_name(f"{s.name}.yaml")
+    file.write_text(json.dumps(manifest(s.name, s.selector, tuning=tuning)))
+    assert f"warning: {warning}" in await plugin(s, "diff", "-f", str(file), "--hosts")
+    assert f"warning: {warning}" in await plugin(s, "drift", s.name, "--now", code=1)
+    s.no_rules(cr="~")
+    for words in ((), (node,)):
+        shown = " ".join((await plugin(s, "explain", s.name, *words)).split())
+        assert f"Warnings: package tuning: {warning} (on {node})" in shown
+
+
 @pytest.mark.needs("kubectl", "authorisation")
 @scenario(within=240)
 async def test_a_preview_needs_its_role_in_the_operators_namespace_and_nothing_more(s: Scenario) -> None:
