@@ -27,7 +27,10 @@ def problems(package: HostPackage, services: Sequence[str], *, is_applied: bool 
     if not machine.runs_systemd:
         return
     for service in services:
-        name = _full(programs.unit_of(machine.host, service))
+        declared, name = _full(service), _full(programs.unit_of(machine.host, service))
+        advice = "; correct the name under services, or install the unit"
+        if name != declared and any(f"/{declared}.d/" in item.target for item in items):
+            name, advice = declared, f", because {name} runs it; write the drop-in for that unit"
         if not NAME.fullmatch(name) or unit_files.exists(machine, name):  # systemctl also takes patterns
             continue
         providers = (name, f"{name.partition('@')[0]}@{PurePosixPath(name).suffix}")
@@ -38,7 +41,7 @@ def problems(package: HostPackage, services: Sequence[str], *, is_applied: bool 
             for item in items
         ):
             continue
-        yield f"the host has no unit {name}; correct the name under services, or install the unit"
+        yield f"the host has no unit {name}{advice}"
 
 
 def _full(service: str) -> str:
