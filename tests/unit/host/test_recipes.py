@@ -67,7 +67,7 @@ def build(tools, platform):
 
 
 @pytest.mark.parametrize("platform", PLATFORMS)
-@pytest.mark.parametrize("name", (*NAMES, "vendor-installer"))
+@pytest.mark.parametrize("name", [*NAMES, "vendor-installer"])
 def test_a_recipe_works_or_fails_before_its_first_write(tools, monkeypatch, name, platform):
     """CFG-4, HST-5"""
     (package,) = yaml.safe_load((RECIPES / f"{name}.yaml").read_text())["spec"]["packages"].values()
