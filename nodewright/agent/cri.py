@@ -46,16 +46,10 @@ def returns(path: Path) -> bool:
 
 def answers(path: Path) -> bool:
     """Whether the call returns a message. An error, such as that of an unknown service, has none."""
-    headers = b"".join(b"\0" + _text(name) + _text(value) for name, value in _REQUEST.items())
     with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(_CALL_SECONDS)
         connection.connect(str(path))
-        connection.sendall(
-            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-            + _frame(_SETTINGS, 0, 0, b"")
-            + _frame(_HEADERS, _END_HEADERS, 1, headers)
-            + _frame(_DATA, _END_STREAM, 1, bytes(5))
-        )
+        connection.sendall(_call(_REQUEST, b""))
         with connection.makefile("rb") as frames:
             while len(head := frames.read(9)) == 9:
                 kind, flags, payload = head[3], head[4], frames.read(int.from_bytes(head[:3], "big"))
@@ -64,6 +58,16 @@ def answers(path: Path) -> bool:
                 if kind in (_RESET, _GO_AWAY) or (kind in (_DATA, _HEADERS) and flags & _END_STREAM):
                     break
     return False
+
+
+def _call(request: dict[str, str], message: bytes) -> bytes:
+    headers = b"".join(b"\0" + _text(name) + _text(value) for name, value in request.items())
+    return (
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+        + _frame(_SETTINGS, 0, 0, b"")
+        + _frame(_HEADERS, _END_HEADERS, 1, headers)
+        + _frame(_DATA, _END_STREAM, 1, len(message).to_bytes(5, "big") + message)
+    )
 
 
 def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:

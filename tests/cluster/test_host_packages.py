@@ -68,3 +68,27 @@ async def test_plan_and_diff_show_an_edit_and_a_conflict_with_a_live_nodewright(
     assert "host.sysctls" in plan
     assert "configMap" not in diff + plan
     assert f"of package tuning of NodeWright {s.name}" in await preview("plan", "rival")
+
+
+@scenario(within=300)
+async def test_keys_reach_the_job_unchanged_and_an_edit_of_one_shows_in_diff(s: Scenario) -> None:
+    """CFG-1, CFG-2."""
+    await s.nodes(1)
+    keys = {"path": "/a.toml", "set": {"a.b": {"c": [1.5, {"d": "off"}], "e": {}}}, "remove": [["f", "g.h"]]}
+    host = {"kubelet": {"maxPods": 200, "evictionHard": {"memory.available": "500Mi"}}, "configFiles": [keys]}
+    package = {"version": "1.0.0", "interrupt": {"type": "service", "services": ["kubelet"]}, "host": host}
+    await s.apply({"tuning": package})
+    await s.until_status("complete", within=90)
+    pods = [job.spec["template"]["spec"] for job in s.jobs()]
+    variables = [each for pod in pods for container in pod["initContainers"] for each in container.get("env", ())]
+    assert {"name": "NODEWRIGHT_HOST_SERVICES", "value": "kubelet"} in variables
+    assert [
+        json.loads(each.data["nodewright-host.json"]) for each in s.config_maps() if "nodewright-host.json" in each.data
+    ] == [host]
+    host["kubelet"]["maxPods"] = 250
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(json.dumps(manifest(s.name, s.selector, tuning=package)), file=file, flush=True)
+        done = await asyncio.to_thread(run_plugin, s.stage.cluster, ["diff", "-f", file.name])
+    (line,) = [each for each in done.stdout.splitlines() if "spec.packages[tuning].host" in each]
+    assert "host.kubelet" in line
+    assert line.endswith(": 200 → 250")

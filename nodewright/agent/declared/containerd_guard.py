@@ -9,7 +9,7 @@ from typing import Callable
 
 from nodewright.agent.declared import containerd, edits, entries, rewrites
 from nodewright.agent.declared.containerd_setup import Setup
-from nodewright.agent.declared.item import Item, Record, item_of
+from nodewright.agent.declared.item import Item, Record
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.errors import AgentError
 
@@ -52,11 +52,11 @@ class _State:
 
     def records(self) -> dict[str, Record]:
         """Return the current records of the files. The copies for the boot follow the files by themselves."""
-        found = ((key, each, item_of(each)) for key, each in self._machine.ledger.records.items())
         return {
             key: each
-            for key, each, item in found
-            if item.target in self._files and not isinstance(item, rewrites.Copies)
+            for key, each in self._machine.ledger.records.items()
+            if isinstance(each.item, containerd.Configuration)
+            or (each.item.target in self._files and not isinstance(each.item, rewrites.Copies))
         }
 
     def has_changed(self) -> bool:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Callable, Final
 
-from nodewright.agent.formats import data
+from nodewright.agent.formats import data, documents
 from nodewright.agent.formats.data import ABSENT
 
 Config = Mapping[str, Any]
@@ -18,71 +18,89 @@ Config = Mapping[str, Any]
 CRI: Final = "io.containerd.grpc.v1.cri"
 IMAGES: Final = "io.containerd.cri.v1.images"
 RUNTIME: Final = "io.containerd.cri.v1.runtime"
-_NEEDED: Final = (CRI, IMAGES, RUNTIME, "cri", "io.containerd.metadata.v1.bolt", "io.containerd.content.v1.content")
+_NEEDED: Final = (CRI, "cri", "io.containerd.metadata.v1.bolt", "io.containerd.content.v1.content")
 _DURATION: Final = re.compile(r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)")
 _DURATIONS: Final = ("stream_idle_timeout", "image_pull_progress_timeout", "drain_exec_sync_io_timeout")
-_SNAPSHOTTER: Final = "io.containerd.snapshotter.v1."
 _WITHOUT_SETTINGS: Final = ("overlayfs", "native")
 _RENAMED: Final = {"sandbox_image": "sandbox", "sandbox_mode": "sandboxer", "bin_dir": "bin_dirs"}
 _PULLS_LOCALLY: Final = ("use_local_image_pull", "discard_unpacked_layers", "image_pull_with_sync_fs")
 
 
-def cri_problems(config: Config, is_json: Callable[[str], bool] | None) -> Iterator[str]:
-    """Yield why CRI would not start. Without `is_json`, which looks at a host's file, the config lacks the defaults."""
-    cri, disabled = _cri(config), _list(config.get("disabled_plugins"))
-    for name in disabled:
-        if name in _NEEDED:
-            yield f"disabled_plugins names {name}"
-    if _table(cri, "registry", "mirrors") and data.get(cri, ("registry", "config_path")) not in (ABSENT, ""):
-        yield "registry.mirrors cannot be set beside registry.config_path"
-    runtimes = {name: each for name, each in _table(cri, "containerd", "runtimes").items() if isinstance(each, dict)}
+def problems_of_files(config: Config) -> Iterator[str]:
+    """Yield why CRI would not start in any version. The configuration may lack the defaults."""
+    cri = _cri(config)
+    for name in _list(config.get("disabled_plugins")):
+        if name in _NEEDED or (name in (IMAGES, RUNTIME) and version_of(config) > 2):
+            yield f"disabled_plugins names {name}; remove it there"
+    if _table(cri, "registry", "mirrors") and _table(cri, "registry").get("config_path"):
+        yield "registry.mirrors cannot be set beside registry.config_path; use a hosts.toml below that path"
     default = _table(cri, "containerd").get("default_runtime_name", "runc")
-    if (
-        default not in list(runtimes)
-        and (default != "runc" or is_json)
-        and not _table(cri, "containerd", "default_runtime").get("runtime_type")
+    if default not in ("runc", *_runtimes(cri)) and not _table(cri, "containerd", "default_runtime").get(
+        "runtime_type"
     ):
-        yield f"default_runtime_name is {default or 'empty'}, which is not among the runtimes"
+        yield f"default_runtime_name is {default or 'empty'}, which is not among the runtimes; add that runtime"
     for name in _DURATIONS:
         if cri.get(name) and not _DURATION.fullmatch(str(cri[name])):
             yield f"{name} is not a duration such as 5m"
+
+
+def problems_of_dump(config: Config, text_of: Callable[[str], str]) -> Iterator[str]:
+    """Yield why CRI would not start in the version that made the dump. `text_of` reads a file of the host."""
+    yield from problems_of_files(config)
+    cri = _cri(config)
+    runtimes, general = _runtimes(cri), _table(cri, "containerd")
+    if runtimes and "runc" not in runtimes and general.get("default_runtime_name") == "runc":
+        yield "default_runtime_name is runc, but listing other runtimes has replaced it; list runc too"
     for name, runtime in runtimes.items():
-        yield from (f"runtime {name}: {each}" for each in _runtime_problems(runtime, is_json))
-    if is_json:
-        yield from _problems_of_dump(config, cri, runtimes)
+        yield from (f"runtime {name}: {each}" for each in _runtime_problems(runtime, text_of))
+    if (snapshotter := cri.get("snapshotter") or general.get("snapshotter")) and not _has_snapshotter(
+        config, snapshotter, text_of
+    ):
+        yield f"the snapshotter {snapshotter} is unknown, disabled or not set up on this host"
+    if _table(cri, "cni").get("bin_dir") and _table(cri, "cni").get("bin_dirs") not in (None, [], ["/opt/cni/bin"]):
+        yield "cni.bin_dir cannot be set beside cni.bin_dirs; remove it"
+    if IMAGES not in _table(config, "plugins"):
+        yield from _problems_before_2(cri)
 
 
-def _runtime_problems(runtime: Config, is_json: Callable[[str], bool] | None) -> Iterator[str]:
+def _runtime_problems(runtime: Config, text_of: Callable[[str], str]) -> Iterator[str]:
     option = "privileged_without_host_devices"
     if runtime.get(f"{option}_all_devices_allowed") and not runtime.get(option):
         yield f"{option}_all_devices_allowed needs {option}"
     if runtime.get("io_type", "") not in ("", "fifo", "streaming"):
         yield "io_type is neither fifo nor streaming"
-    if is_json and (spec := runtime.get("base_runtime_spec")) and not is_json(spec):
+    if (spec := runtime.get("base_runtime_spec")) and documents.syntax_error(text_of(spec).encode(), documents.JSON):
         yield f"its base_runtime_spec {spec} is missing or is not JSON"
 
 
-def _problems_of_dump(config: Config, cri: Config, runtimes: Mapping[str, Config]) -> Iterator[str]:
-    """Only a dump tells which plugins and keys this version has."""
-    plugins, disabled = _table(config, "plugins"), _list(config.get("disabled_plugins"))
-    if snapshotter := cri.get("snapshotter") or _table(cri, "containerd").get("snapshotter"):
-        known = snapshotter in _WITHOUT_SETTINGS or f"{_SNAPSHOTTER}{snapshotter}" in plugins
-        if f"{_SNAPSHOTTER}{snapshotter}" in disabled or not (known or snapshotter in _table(config, "proxy_plugins")):
-            yield f"the snapshotter {snapshotter} is unknown or disabled"
-    if _table(cri, "cni").get("bin_dir") and _table(cri, "cni").get("bin_dirs") not in (None, [], ["/opt/cni/bin"]):
-        yield "cni.bin_dir cannot be set beside cni.bin_dirs"
-    if IMAGES in plugins:
-        return
-    is_v1 = data.get(runtimes, (_table(cri, "containerd").get("default_runtime_name", ""), "runtime_type"))
-    for name, value in (
-        ("systemd_cgroup", cri.get("systemd_cgroup")),
-        ("no_pivot", _table(cri, "containerd").get("no_pivot")),
-    ):
-        if value and is_v1 != "io.containerd.runtime.v1.linux":
-            yield f"{name} works only with the old runtime; set it in the options of runc"
+def _has_snapshotter(config: Config, name: str, text_of: Callable[[str], str]) -> bool:
+    plugin = f"io.containerd.snapshotter.v1.{name}"
+    if name in _table(config, "proxy_plugins"):
+        return True
+    if plugin in _list(config.get("disabled_plugins")):
+        return False
+    if name in ("btrfs", "zfs") and f" {name} " not in text_of("/proc/1/mounts"):
+        return False
+    if name == "devmapper":
+        return bool(_table(config, "plugins", plugin).get("pool_name"))
+    return name in _WITHOUT_SETTINGS or plugin in _table(config, "plugins")
+
+
+def _problems_before_2(cri: Config) -> Iterator[str]:
+    runtimes, general = _runtimes(cri), _table(cri, "containerd")
+    default = runtimes.get(general.get("default_runtime_name", ""), {})
+    old = [(cri, "systemd_cgroup", default), (general, "no_pivot", default)]
+    old += [(each, name, each) for each in runtimes.values() for name in ("runtime_engine", "runtime_root")]
+    for table, name, runtime in old:
+        if table.get(name) and runtime.get("runtime_type") != "io.containerd.runtime.v1.linux":
+            yield f"{name} works only with the first runtime of containerd; use the options of the runtime"
     configs = _table(cri, "registry", "configs").values()
     if _table(cri, "registry").get("config_path") and any(isinstance(each, dict) and "tls" in each for each in configs):
-        yield "registry.configs with tls cannot be set beside registry.config_path"
+        yield "registry.configs with tls cannot be set beside registry.config_path; use a hosts.toml below that path"
+
+
+def _runtimes(cri: Config) -> dict[str, Config]:
+    return {name: each for name, each in _table(cri, "containerd", "runtimes").items() if isinstance(each, dict)}
 
 
 def hosts_directories(config: Config, *, has_default: Callable[[], bool]) -> list[str]:

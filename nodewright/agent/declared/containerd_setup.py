@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from functools import cached_property
 from pathlib import PurePosixPath
@@ -56,13 +56,14 @@ class Setup:
     def problem(self) -> str:
         """Why containerd or its CRI would not start, or ""."""
         if self.can_ask and self._dump.code != 0:
-            return str(self._dump.error())
+            return str(replace(self._dump, err=re.sub(r".* level=warning .*", "", self._dump.err)).error())
         for path, _ in self._files[1:] if self.can_ask else ():  # the dump ignores this, but the daemon exits
             if not self.machine.path(path).is_file():
                 return f"containerd would not start: it imports {path}, which does not exist"
         if not self.config or self.generated or any(self.machine.path(each).exists() for each in _OTHER_RUNTIMES):
             return ""
-        found = "; ".join(rules.cri_problems(self.config, self._is_json if self.can_ask else None))
+        config, text_of = self.config, self.machine.text
+        found = next(rules.problems_of_dump(config, text_of) if self.can_ask else rules.problems_of_files(config), "")
         return found and f"containerd's CRI plugin would not start, so no pod could run: {found}"
 
     @property
@@ -135,9 +136,6 @@ class Setup:
             return False
         found = re.search(r" v?(\d+)\.(\d+)\.", self.machine.ask("containerd", "--version").out)
         return found is None or (int(found[1]), int(found[2])) >= (2, 2)
-
-    def _is_json(self, path: str) -> bool:
-        return not documents.syntax_error(self.machine.text(path).encode(), documents.JSON)
 
 
 def _imports(path: str, config: dict[str, Any]) -> Iterator[PurePosixPath]:

@@ -388,6 +388,22 @@ def host_packages() -> Iterator[Case]:
         host(sysfs={f"/sys/{number}": 1 for number in range(257)}),
         host(scripts=[{"name": "install", "check": ""}]),
     )
+    yield from _spec(
+        "CFG-1",
+        host(configFiles=[{"path": "/etc/a"}, {"path": "/etc/b", "remove": [[]], "validate": ["a", "\0"]}]),
+        host(configFiles=[{"path": "/etc/a", "set": {"a": None, "b": 2**63, "c": json.loads("[" * 33 + "]" * 33)}}]),
+        host(configFiles=[{"path": "/etc/a", "set": {str(number): 1 for number in range(513)}}]),
+    )
+    yield from _spec("CFG-2", host(kubelet={"maxPods": "200"}))
+    restarted = {"version": "1.2.3", "interrupt": {"type": "service", "services": ["kubelet"]}}
+    paths = ("/var/lib/kubelet/config.yaml", "/etc/a.toml", "/etc/ssh/sshd_config")
+    for kinds in (
+        {"kubelet": {"maxPod": 200}, "configFiles": [{"path": paths[0], "set": {"maxPods": 200}}]},
+        {"lines": [{"path": path, "line": "a"} for path in paths]},
+        {"lines": [{"path": "/etc/a", "match": "A=(.*)", "line": "A=\\1 b", "validate": ["check"]}]},
+        {"files": [{"path": "/etc/a.json", "content": "{a: 1}"}]},
+    ):
+        yield from _warned({"packages": {"tuning": restarted | {"host": kinds}}})
     yield from _spec("HST-6", host(files=[file], lines=[{"path": "/etc/a", "line": "b"}]))
     yield from _warned(
         host(osPackages=[{"name": "containerd", "state": "Absent"}]),
