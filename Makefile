@@ -1,5 +1,6 @@
 # Makes the virtual environment from the locked requirements and calls nox, which knows the rest: `.venv/bin/nox -l`.
-# Needs make and Python 3.11 or later; the tests and `demo-control-plane` also Go 1.26 or later (for a control plane, built once into a cache).
+# Needs make and Python 3.11 or later; the tests and `demo-control-plane` also Go 1.26 or later.
+# With micromamba, or NODEWRIGHT_PROGRAMS=FOLDER, Go builds only the programs of a control plane that are missing.
 
 PYTHON ?= $(shell for python in python3 python3.11 python3.12 python3.13 python3.14; do \
 	$$python -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo $$python && break; done)
@@ -24,9 +25,9 @@ demo-control-plane: $(READY)
 test: $(READY)
 	$(VENV)/bin/python -m tests.tiers test
 
-# The long suites too.
+# The long suites too, on the newest Kubernetes, which Go builds.
 test-all: $(READY)
-	$(VENV)/bin/python -m tests.tiers test-all
+	NODEWRIGHT_PROGRAMS=newest $(VENV)/bin/python -m tests.tiers test-all
 
 # Leaves the cache of built programs alone.
 clean:

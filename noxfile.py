@@ -16,6 +16,8 @@ from pathlib import Path
 import nox
 import nox.command
 
+from controller_runtime.testing.control_plane import GoMissingError, find_helm, ready_made
+
 nox.needs_version = ">=2024.10"
 nox.options.default_venv_backend = "none"
 nox.options.sessions = ["test"]
@@ -30,7 +32,7 @@ _SHORT_SEEDS = 60
 _SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "500"))
 _CORES = os.cpu_count() or 1
 _SPREAD = ["-n", "auto", "--dist", "worksteal"]
-_UNIT = ["tests/unit", "tests/e2e"]
+_UNIT = ["tests/unit", "tests/browser"]
 # Several control planes share the machine: Go collects garbage less often, and each server takes half of the cores.
 _SHARED_CORES = {"GOGC": "300", "GOMAXPROCS": str(max(_CORES // 2, 1))}
 
@@ -64,27 +66,19 @@ def _pytest(session: nox.Session, paths: Sequence[str], *options: str, **env: st
     _python(session, "pytest", f"--junitxml={_report(session)}", *options, *session.posargs, *chosen, **env)
 
 
-def _build_control_plane(session: nox.Session) -> None:
-    """Builds with its progress in sight. Without Go it says so in one line; the tests then skip, or fail when CI is
-    set.
-    """
-    _python(session, "controller_runtime.testing.control_plane", codes=(0, 1))
+def _build_control_plane(session: nox.Session, *, newest: bool = False) -> None:
+    """Get the programs, with the progress in sight. Without Go the tests then skip, or fail when CI is set."""
+    source = ready_made.NEWEST if newest else os.environ.get(ready_made.VARIABLE, "")
+    _python(session, "controller_runtime.testing.control_plane", codes=(0, 1), NODEWRIGHT_PROGRAMS=source)
 
 
-def _from_conda_forge(session: nox.Session, name: str, *packages: str) -> Path:
-    """The folder with the programs of `packages`, installed once into the cache; skips the session
-    without micromamba.
-    """
-    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nodewright"
-    prefix = Path(os.environ.get("NODEWRIGHT_CACHE") or default) / name
-    if not (prefix / ".ready").exists():
-        if shutil.which("micromamba") is None:
-            session.skip(f"micromamba is not on the PATH; it installs {' and '.join(packages)}")
-        shutil.rmtree(prefix, ignore_errors=True)
-        channel = ["--override-channels", "-c", "conda-forge"]
-        session.run("micromamba", "create", "-q", "-y", "-p", str(prefix), *channel, *packages, external=True)
-        (prefix / ".ready").touch()
-    return prefix / "bin"
+def _installed(session: nox.Session, folder: Path | None, what: str) -> Path:
+    """Return the folder of an installation from conda-forge. Without micromamba, the session is skipped."""
+    if folder is None and shutil.which("micromamba") is None:
+        session.skip(f"micromamba is not on the PATH; it installs {what}")
+    if folder is None:
+        session.error(f"micromamba could not install {what}")
+    return folder
 
 
 @nox.session
@@ -146,9 +140,7 @@ def cluster_control_plane(session: nox.Session) -> None:
 
 @nox.session
 def chart(session: nox.Session) -> None:
-    """The Helm chart against kustomize's manifests, its schema and a real control plane; Helm is built from its Go
-    module.
-    """
+    """The Helm chart against kustomize's manifests, its schema and a real control plane."""
     _build_control_plane(session)
     _pytest(session, ["tests/chart"], *_SPREAD)
 
@@ -188,7 +180,7 @@ def simulation_long(session: nox.Session) -> None:
 @nox.session
 def contract(session: nox.Session) -> None:
     """Compares the embedded API server and its controllers with the real ones."""
-    _build_control_plane(session)
+    _build_control_plane(session, newest=True)
     _pytest(session, ["tests/contract"], "-n", "3", "--dist", "worksteal", **_SHARED_CORES)
 
 
@@ -201,8 +193,7 @@ def cluster_embedded(session: nox.Session) -> None:
 @nox.session(name="cluster-oldest")
 def cluster_oldest(session: nox.Session) -> None:
     """Tests of behaviour on the oldest Kubernetes that the chart allows, which micromamba installs from conda-forge."""
-    packages = (f"kubernetes-{part}={_OLDEST_KUBERNETES}" for part in ("server", "client"))
-    programs = _from_conda_forge(session, f"kubernetes-{_OLDEST_KUBERNETES}", *packages)
+    programs = _installed(session, ready_made.conda_kubernetes(_OLDEST_KUBERNETES), f"Kubernetes {_OLDEST_KUBERNETES}")
     _build_control_plane(session)  # for etcd
     # These two are about the built programs and the current kubectl, not about the server's version.
     others = [f"--ignore=tests/cluster/test_{name}.py" for name in ("control_plane", "same_as_kubectl")]
@@ -245,10 +236,8 @@ def other_pythons(session: nox.Session) -> None:
 @nox.session
 def release(session: nox.Session) -> None:
     """Builds the wheel, the chart and the krew archive into dist/, and tests them: ``-- --repository OWNER/NAME``."""
-    from controller_runtime.testing.control_plane import GoMissingError, build_helm
-
     try:
-        build_helm()
+        find_helm()
     except GoMissingError as error:
         session.skip(str(error))
     session.run(sys.executable, "deploy/release.py", *session.posargs)
@@ -258,7 +247,9 @@ def release(session: nox.Session) -> None:
 @nox.session
 def workflows(session: nox.Session) -> None:
     """actionlint and shellcheck on the GitHub workflows; micromamba installs them from conda-forge."""
-    programs = _from_conda_forge(session, "actionlint", "actionlint", "shellcheck")
+    programs = _installed(
+        session, ready_made.from_conda_forge("actionlint", ["actionlint", "shellcheck"]), "actionlint"
+    )
     session.run(str(programs / "actionlint"), "-shellcheck", str(programs / "shellcheck"), external=True)
 
 
@@ -319,10 +310,16 @@ def manifests(session: nox.Session) -> None:
 
 
 @nox.session
-def e2e(session: nox.Session) -> None:
+def kubelets(session: nox.Session) -> None:
     """Rollouts on two real kubelets with containerd; needs root, and Debian's packages that the skip names."""
-    _build_control_plane(session)
+    _build_control_plane(session, newest=True)
     _python(session, "pytest", "-p", "no:xdist", *(session.posargs or ["tests/kubelets"]))
+
+
+@nox.session
+def e2e(session: nox.Session) -> None:
+    """The earlier name of `kubelets`."""
+    session.notify("kubelets", session.posargs)
 
 
 @nox.session

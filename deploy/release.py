@@ -16,7 +16,7 @@ from pathlib import Path
 import yaml
 
 import nodewright
-from controller_runtime.testing.control_plane import build_helm
+from controller_runtime.testing.control_plane import find_helm
 
 ROOT = Path(__file__).resolve().parents[1]
 DIST = ROOT / "dist"
@@ -84,7 +84,7 @@ def _build_chart(repository: str | None) -> None:
             text = re.sub(r"(?m)^agentImage: .*$", f"agentImage: {registry}/agent:{VERSION}", text)
             values.write_text(text, "utf-8")
         versions = ["--version", VERSION, "--app-version", VERSION]
-        subprocess.run([build_helm(), "package", chart, *versions, "--destination", DIST], check=True)
+        subprocess.run([find_helm(), "package", chart, *versions, "--destination", DIST], check=True)
 
 
 if __name__ == "__main__":

@@ -20,7 +20,8 @@ from controller_runtime.testing.control_plane import (
     GoMissingError,
     Programs,
     build_programs,
-    check_buildable,
+    check_findable,
+    find_programs,
 )
 from nodewright.simulator.installation import install
 
@@ -28,6 +29,7 @@ from nodewright.simulator.installation import install
 settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("unhurried")
 
+_NEWEST_ONLY = [Path(__file__).with_name(name) for name in ("contract", "kubelets")]
 _GIVEN = os.environ.get("NODEWRIGHT_TEST_KUBECONFIG")
 
 
@@ -71,7 +73,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if not _needs_programs(item):
         return
     try:
-        check_buildable()
+        check_findable()
     except GoMissingError as error:
         if os.environ.get("CI"):
             pytest.fail(f"{error} (where CI is set a skip is a failure)", pytrace=False)
@@ -80,14 +82,16 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session")
 def control_plane_programs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Programs:
-    """The built programs of a control plane; builds them the first time, with a line of progress past pytest's capture.
+    """The programs of a control plane; gets them the first time, with a line of progress past pytest's capture.
 
+    The embedded server copies the newest Kubernetes, and the real kubelets are of that version, so those suites get it.
     ``NODEWRIGHT_TEST_KUBERNETES`` names a folder with the programs of another Kubernetes version, which run on the
     built etcd.
     """
     capture = request.config.pluginmanager.getplugin("capturemanager")
     with capture.global_and_fixture_disabled():
-        built = build_programs()
+        needs_newest = any(item.path.is_relative_to(each) for item in request.session.items for each in _NEWEST_ONLY)
+        built = build_programs() if needs_newest else find_programs()
     if not (folder := os.environ.get("NODEWRIGHT_TEST_KUBERNETES")):
         return built
     other = Programs(tmp_path_factory.mktemp("kubernetes"))

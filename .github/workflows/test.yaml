@@ -46,7 +46,7 @@ jobs:
           path: |
             /var/cache/nodewright/control-plane
             /var/cache/nodewright/helm
-          key: programs-${{ runner.arch }}-${{ hashFiles('controller_runtime/testing/control_plane/*/go.*') }}
+          key: programs-${{ runner.arch }}-${{ env.TARGET }}-${{ hashFiles('controller_runtime/testing/control_plane/*/go.*') }}
       - run: .ci/run "$TARGET"
       - uses: actions/upload-artifact@v4
         if: failure()

@@ -13,7 +13,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from controller_runtime.testing.control_plane import GoMissingError, Programs, build_helm
+from controller_runtime.testing.control_plane import GoMissingError, Programs, find_helm
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 CHART: Final = ROOT / "deploy/chart"
@@ -58,7 +58,7 @@ def helm(
     capture = request.config.pluginmanager.getplugin("capturemanager")
     try:
         with capture.global_and_fixture_disabled():
-            program = build_helm()
+            program = find_helm()
     except GoMissingError as error:
         if os.environ.get("CI"):
             pytest.fail(f"{error} (where CI is set a skip is a failure)", pytrace=False)

@@ -26,6 +26,7 @@ from controller_runtime.testing.control_plane import (
     build_programs,
     kubernetes_version,
 )
+from controller_runtime.testing.control_plane.build import cache_folder
 from tests.patience import eventually
 
 _STARTS_AND_WAITS = """
@@ -71,8 +72,9 @@ def keeper_pid(folder: Path) -> int:
 
 def test_the_servers_have_the_pinned_version(control_plane: ControlPlane) -> None:
     version = json.loads(control_plane.kubectl("version", "--output=json"))
-    assert version["serverVersion"]["gitVersion"] == f"v{kubernetes_version()}"
-    assert version["clientVersion"]["gitVersion"] == f"v{kubernetes_version()}"
+    assert version["serverVersion"]["gitVersion"] == version["clientVersion"]["gitVersion"]
+    if own.kubectl_program.parent == cache_folder():
+        assert version["serverVersion"]["gitVersion"] == f"v{kubernetes_version()}"
 
 
 def test_the_api_server_speaks_tls_and_trusts_nobody_without_credentials(control_plane: ControlPlane) -> None:

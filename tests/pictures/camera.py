@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from tests.e2e.browser import Browser
-from tests.e2e.test_report import BROWSER, QUIET
+from tests.browser.browser import Browser
+from tests.browser.test_report import BROWSER, QUIET
 from tests.unit.docs.pages import ROOT
 
 PICTURES: Final = ROOT / "docs/pictures"

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 import nodewright
-from controller_runtime.testing.control_plane import build_helm
+from controller_runtime.testing.control_plane import find_helm
 
 DIST = Path(os.environ.get("NODEWRIGHT_TEST_DIST", ""))
 ARCHIVE = DIST / "kubectl-nodewright.tar.gz"
@@ -87,7 +87,7 @@ def test_the_wheel_has_the_two_packages_only():
 
 
 def test_the_packaged_chart_names_the_images_of_the_repository_that_publishes_it(manifest):
-    rendered = run(build_helm(), "template", "release", DIST / f"nodewright-{nodewright.__version__}.tgz")
+    rendered = run(find_helm(), "template", "release", DIST / f"nodewright-{nodewright.__version__}.tgz")
     assert rendered.returncode == 0, rendered.stderr
     registry = "ghcr.io/" + manifest["homepage"].removeprefix("https://github.com/").lower()
     assert f'image: "{registry}/operator:{nodewright.__version__}"' in rendered.stdout

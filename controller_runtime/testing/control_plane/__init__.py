@@ -1,6 +1,6 @@
 """A real control plane without containers, for tests, benchmarks and playgrounds.
 
-etcd, kube-apiserver and kube-controller-manager are built from Go modules and run on loopback.
+etcd, kube-apiserver and kube-controller-manager are ready-made or built from Go modules, and run on loopback.
 """
 
 from controller_runtime.testing.control_plane.build import (
@@ -18,6 +18,7 @@ from controller_runtime.testing.control_plane.build import (
 from controller_runtime.testing.control_plane.cluster import Cluster, ControlPlaneError, ExistingCluster
 from controller_runtime.testing.control_plane.keeper import Keeper, KeeperError
 from controller_runtime.testing.control_plane.launcher import ControlPlane
+from controller_runtime.testing.control_plane.ready_made import check_findable, find_helm, find_programs
 
 __all__ = [
     "BuildError",
@@ -34,6 +35,9 @@ __all__ = [
     "build_programs",
     "built_programs",
     "check_buildable",
+    "check_findable",
     "etcd_version",
+    "find_helm",
+    "find_programs",
     "kubernetes_version",
 ]

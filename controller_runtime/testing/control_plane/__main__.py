@@ -1,17 +1,18 @@
-"""``python -m controller_runtime.testing.control_plane``: builds the programs if necessary and prints their folder.
+"""``python -m controller_runtime.testing.control_plane``: finds or builds the programs and prints their folder.
 
 It exits with 1 and a message on standard error if Go is missing or the build fails.
 """
 
 import sys
 
-from controller_runtime.testing.control_plane.build import BuildError, build_programs
+from controller_runtime.testing.control_plane.build import BuildError
+from controller_runtime.testing.control_plane.ready_made import find_programs
 
 
 def main() -> int:
-    """Build the programs and return the exit code."""
+    """Get the programs and return the exit code."""
     try:
-        programs = build_programs()
+        programs = find_programs()
     except BuildError as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -27,6 +27,8 @@ from typing import IO
 
 _HERE = Path(__file__).parent
 _KUBERNETES_COMMANDS = ("kube-apiserver", "kube-controller-manager", "kubectl")
+_ETCD_MODULE = "go.etcd.io/etcd/server/v3"
+_HELM_MODULE = "helm.sh/helm/v4"
 _VERSION_PACKAGE = "k8s.io/component-base/version"
 _SECONDS_BETWEEN_LINES = 30.0
 _USUAL_GO = Path("/usr/local/go/bin/go")
@@ -69,7 +71,7 @@ class Programs:
 
 def etcd_version() -> str:
     """The pinned version of etcd, such as ``3.6.16``."""
-    return _pinned("etcd", "go.etcd.io/etcd/server/v3")
+    return _pinned("etcd", _ETCD_MODULE)
 
 
 def kubernetes_version() -> str:
@@ -77,15 +79,18 @@ def kubernetes_version() -> str:
     return _pinned("kubernetes", "k8s.io/kubernetes")
 
 
+def cache_root() -> Path:
+    """Return the first available of ``$NODEWRIGHT_CACHE``, ``$XDG_CACHE_HOME/nodewright``, ``~/.cache/nodewright``."""
+    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nodewright"
+    return Path(os.environ.get("NODEWRIGHT_CACHE") or default)
+
+
 def cache_folder() -> Path:
     """Return the folder in which the built programs are cached. The folder is safe to delete at any time.
 
-    The cache root is the first available of ``$NODEWRIGHT_CACHE``, ``$XDG_CACHE_HOME/nodewright`` and
-    ``~/.cache/nodewright``. The root has one folder for each combination of pinned modules, build flags and platform.
+    There is one folder for each combination of pinned modules, build flags and platform.
     """
-    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nodewright"
-    root = Path(os.environ.get("NODEWRIGHT_CACHE") or default)
-    return root / "control-plane" / _fingerprint()
+    return cache_root() / "control-plane" / _fingerprint()
 
 
 def built_programs() -> Programs | None:
@@ -115,10 +120,15 @@ def build_programs(*, progress: IO[str] | None = None) -> Programs:
     line = _ProgressLine(progress if progress is not None else sys.stderr)
     folder = cache_folder()
     folder.parent.mkdir(parents=True, exist_ok=True)
-    with _locked(folder.parent / f"{folder.name}.lock", line):
+    with locked(folder.parent / f"{folder.name}.lock", progress or sys.stderr):
         if not folder.is_dir():  # else the other process built it while this one waited
             _build_into(folder, go, line)
     return Programs(folder)
+
+
+def built_helm() -> Path | None:
+    """Return the pinned Helm if it is in the cache, or None."""
+    return program if (program := _helm_path()).is_file() else None
 
 
 def build_helm(*, progress: IO[str] | None = None) -> Path:
@@ -126,22 +136,8 @@ def build_helm(*, progress: IO[str] | None = None) -> Path:
 
     Raises the same errors as ``build_programs``.
     """
-    version, digest = _pinned("helm", "helm.sh/helm/v4"), hashlib.sha256()
-    for name in ("go.mod", "go.sum"):
-        digest.update((_HERE / "helm" / name).read_bytes())
-    platform_name = f"{platform.system()}-{platform.machine()}".lower()
-    program = cache_folder().parent.parent / "helm" / f"helm-{version}-{platform_name}-{digest.hexdigest()[:12]}"
-    if program.is_file():
-        return program
-    go = _find_go()
-    line = _ProgressLine(progress if progress is not None else sys.stderr)
-    program.parent.mkdir(parents=True, exist_ok=True)
-    with _locked(program.with_name(f"{program.name}.lock"), line):
-        if not program.is_file():
-            partial = program.with_name(f"{program.name}.partial")
-            _go_build(go, "helm", ["-ldflags", "-s -w"], ["helm.sh/helm/v4/cmd/helm"], partial, line, f"Helm {version}")
-            partial.rename(program)
-    return program
+    title = f"Helm {_pinned('helm', _HELM_MODULE)}"
+    return _build_file(_helm_path(), "helm", ["-ldflags", "-s -w"], f"{_HELM_MODULE}/cmd/helm", title, progress)
 
 
 def build_kubelet(*, progress: IO[str] | None = None) -> Path:
@@ -149,17 +145,37 @@ def build_kubelet(*, progress: IO[str] | None = None) -> Path:
 
     If the kubelet is not cached, it is built, which takes about a minute. Raises the same errors as ``build_programs``.
     """
-    program = cache_folder().with_name(f"{cache_folder().name}-kubelet")
+    return build_one("kubelet", progress=progress)
+
+
+def build_one(name: str, *, progress: IO[str] | None = None) -> Path:
+    """Return etcd or one command of Kubernetes, building it alone. Raises the same errors as ``build_programs``."""
+    program = cache_folder().with_name(f"{cache_folder().name}-{name}")
+    if name == "etcd":
+        return _build_file(program, "etcd", [], _ETCD_MODULE, f"etcd {etcd_version()}", progress)
+    flags, package = ["-ldflags", _version_flags()], f"k8s.io/kubernetes/cmd/{name}"
+    return _build_file(program, "kubernetes", flags, package, f"{name} {kubernetes_version()}", progress)
+
+
+def _helm_path() -> Path:
+    version, digest = _pinned("helm", _HELM_MODULE), hashlib.sha256()
+    for name in ("go.mod", "go.sum"):
+        digest.update((_HERE / "helm" / name).read_bytes())
+    platform_name = f"{platform.system()}-{platform.machine()}".lower()
+    return cache_root() / "helm" / f"helm-{version}-{platform_name}-{digest.hexdigest()[:12]}"
+
+
+def _build_file(
+    program: Path, module: str, flags: Sequence[str], package: str, title: str, progress: IO[str] | None
+) -> Path:
     if program.is_file():
         return program
-    go = _find_go()
-    line = _ProgressLine(progress if progress is not None else sys.stderr)
+    go, out = _find_go(), progress or sys.stderr
     program.parent.mkdir(parents=True, exist_ok=True)
-    with _locked(program.with_name(f"{program.name}.lock"), line):
+    with locked(program.with_name(f"{program.name}.lock"), out):
         if not program.is_file():
             partial = program.with_name(f"{program.name}.partial")
-            flags, package = ["-ldflags", _version_flags()], "k8s.io/kubernetes/cmd/kubelet"
-            _go_build(go, "kubernetes", flags, [package], partial, line, f"kubelet {kubernetes_version()}")
+            _go_build(go, module, flags, [package], partial, _ProgressLine(out), title)
             partial.rename(program)
     return program
 
@@ -169,7 +185,7 @@ def _build_into(folder: Path, go: str, line: _ProgressLine) -> None:
         shutil.rmtree(stale, ignore_errors=True)
     partial = Path(tempfile.mkdtemp(prefix=f"{folder.name}.partial-", dir=folder.parent))
     try:
-        _go_build(go, "etcd", [], ["go.etcd.io/etcd/server/v3"], partial / "etcd", line, f"etcd {etcd_version()}")
+        _go_build(go, "etcd", [], [_ETCD_MODULE], partial / "etcd", line, f"etcd {etcd_version()}")
         _go_build(
             go,
             "kubernetes",
@@ -256,13 +272,13 @@ def _find_go() -> str:
 
 
 @contextlib.contextmanager
-def _locked(path: Path, line: _ProgressLine) -> Iterator[None]:
+def locked(path: Path, progress: IO[str]) -> Iterator[None]:
     """Hold an exclusive lock on ``path``. The kernel releases it when the process ends."""
     with path.open("w", encoding="utf-8") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            line.say("another process is building the programs, waiting for it")
+            _ProgressLine(progress).say("another process is preparing the programs, waiting for it")
             fcntl.flock(file, fcntl.LOCK_EX)
         yield
 

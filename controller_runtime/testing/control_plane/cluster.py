@@ -18,7 +18,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from controller_runtime.testing.control_plane.build import built_programs
+from controller_runtime.testing.control_plane.ready_made import cached_programs
 
 _TOKEN_LIFETIME = "168h"
 
@@ -28,8 +28,8 @@ class ControlPlaneError(RuntimeError):
 
 
 def kubectl_or_none() -> Path | None:
-    """Return the kubectl that was built with the control plane, or else the kubectl on the PATH, or else None."""
-    built = built_programs()
+    """Return the kubectl of the control plane in the cache, or else the kubectl on the PATH, or else None."""
+    built = cached_programs()
     found = built.kubectl if built is not None else shutil.which("kubectl")
     return None if found is None else Path(found)
 
@@ -49,7 +49,7 @@ class Cluster(abc.ABC):
 
     @property
     def kubectl_program(self) -> Path:
-        """The kubectl that was built with the control plane, or else the kubectl on the PATH."""
+        """The kubectl of the control plane in the cache, or else the kubectl on the PATH."""
         found = kubectl_or_none()
         if found is None:
             raise ControlPlaneError("There is no kubectl on the PATH and none was built.")

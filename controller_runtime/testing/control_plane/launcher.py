@@ -29,7 +29,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from controller_runtime.testing.control_plane.build import Programs, build_programs
+from controller_runtime.testing.control_plane.build import Programs
 from controller_runtime.testing.control_plane.cluster import Cluster, ControlPlaneError
 from controller_runtime.testing.control_plane.commands import (
     AUDIT_POLICY,
@@ -43,6 +43,7 @@ from controller_runtime.testing.control_plane.credentials import (
     write_serving_certificate,
 )
 from controller_runtime.testing.control_plane.keeper import Keeper
+from controller_runtime.testing.control_plane.ready_made import find_programs
 
 _READY_WITHIN = 120.0
 _INHERITED = frozenset({"PATH", "HOME", "TMPDIR", "GOGC", "GOMAXPROCS"})
@@ -100,7 +101,7 @@ class ControlPlane(Cluster):
         """
         if self._keeper is not None:
             raise ControlPlaneError("This control plane is running already.")
-        programs = self._programs = self._programs or build_programs()
+        programs = self._programs = self._programs or find_programs()
         folder = self._folder = Path(tempfile.mkdtemp(prefix="control-plane-"))
         try:
             self._keeper = Keeper(folder, remove_folder=not self._keep_folder)

@@ -79,7 +79,7 @@ def test_test_all_runs_each_session_once_and_every_folder_of_tests():
     noxfile = (ROOT / "noxfile.py").read_text()
     in_tiers = noxfile[: noxfile.index("# --- several suites")]
     assert {each for each in folders if f'"tests/{each}"' not in in_tiers} == {"kubelets", "vm"}, (
-        "only `nox -s e2e` and `nox -s vm` need root"
+        "only `nox -s kubelets` and `nox -s vm` need root"
     )
 
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.browser import Browser
-from tests.e2e.test_report import BROWSER, QUIET, page
+from tests.browser.browser import Browser
+from tests.browser.test_report import BROWSER, QUIET, page
 
 pytestmark = pytest.mark.skipif(
     BROWSER is None and os.environ.get("NODEWRIGHT_E2E_BROWSER") != "required", reason="no chromium on the PATH"

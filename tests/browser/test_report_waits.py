@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.e2e.test_report_operated import TEXT, browser, pytestmark  # noqa: F401
+from tests.browser.test_report_operated import TEXT, browser, pytestmark  # noqa: F401
 from tests.unit.cli.test_simulate import simulate
 from tests.unit.cli.test_simulate_advice import GPUS, kernel, maintenance
 

@@ -9,7 +9,7 @@ from nodewright.cli.progress import live_page
 from nodewright.simulator.outcome import Ending, Outcome, cr_outcome
 from nodewright.simulator.report import blob_of, page_of
 from nodewright.simulator.timeline import Span, Timeline
-from tests.e2e.test_report_operated import TEXT, browser, pytestmark
+from tests.browser.test_report_operated import TEXT, browser, pytestmark
 
 __all__ = ["browser", "pytestmark"]
 

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from nodewright.cli.progress import live_page
-from tests.e2e.browser import Browser
-from tests.e2e.test_report import page
-from tests.e2e.test_report_operated import TEXT, browser, pytestmark
+from tests.browser.browser import Browser
+from tests.browser.test_report import page
+from tests.browser.test_report_operated import TEXT, browser, pytestmark
 
 __all__ = ["browser", "pytestmark"]
 
