@@ -45,7 +45,8 @@ def main(arguments: Sequence[str] | None = None, environment: Mapping[str, str] 
         sys.stdout.write(f"{USAGE}\n")
         return SUCCESS
     if list(arguments[:1]) == ["--supports"]:
-        return SUCCESS if list(arguments[1:]) in ([contract.FEATURE], [revert.FEATURE]) else FAILURE
+        features = ([contract.FEATURE], [contract.EDITS_FEATURE], [revert.FEATURE])
+        return SUCCESS if list(arguments[1:]) in features else FAILURE
     try:
         invocation = parse(arguments)
     except UsageError as error:

@@ -65,8 +65,8 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
         if not has_interrupt and (unit.content is not None or unit.dropins):
             message = "is changed without an interrupt: systemd is reloaded beside workloads, and nothing is restarted"
             yield Fault(where, unit.name, f"{message}; add a service interrupt")
-    for kind, paths in (("files", [f.path for f in host.files]), ("lines", [each.path for each in host.lines])):
-        for index, file in enumerate(paths):
+    for kind, items in (("files", host.files), ("lines", host.lines), ("configFiles", host.config_files)):
+        for index, file in enumerate(each.path for each in items):
             if not has_interrupt and _READ_AT_START.match(normalized(file)):
                 message = "is read only when its service starts; add a service interrupt"
                 yield Fault(child(path, kind, index, "path"), file, message)

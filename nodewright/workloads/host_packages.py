@@ -30,9 +30,12 @@ exit 1
 """
 
 
-def probe(image: str) -> dict[str, Any]:
+def probe(image: str, package: Package | None = None, declaration: str = "") -> dict[str, Any]:
     """Return the command of the first container. It has nothing to copy, and checks the agent instead (HST-9)."""
-    return {"command": ["/bin/sh", "-c", _PROBE], "env": [{"name": "AGENT_IMAGE", "value": image}]}
+    host, script = _mounted(package, declaration) if package else Host(), _PROBE
+    if any(each.validate_with for each in host.files) or any(e.validate_with or e.before or e.all for e in host.lines):
+        script = script.replace(contract.FEATURE, contract.EDITS_FEATURE).replace("host packages", "these file edits")
+    return {"command": ["/bin/sh", "-c", script], "env": [{"name": "AGENT_IMAGE", "value": image}]}
 
 
 def sources_volume(package: Package, declaration: str, stage: Stage) -> dict[str, Any] | None:

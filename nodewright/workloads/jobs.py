@@ -255,7 +255,7 @@ def _template(
         from nodewright.workloads import host_packages
 
         image = package.agent_image_override or settings.agent_image
-        first = host_packages.probe(image)
+        first = host_packages.probe(image, package, declaration)
         if sources := host_packages.sources_volume(package, declaration, stage):
             mounts.append(host_packages.SOURCES_MOUNT)
             volumes.append(sources)

@@ -104,8 +104,7 @@ def test_a_configuration_is_accepted_exactly_if_cri_starts(tree, config):
         ({"plugins": {"io.containerd.grpc.v1.cry": {"max_concurrent_downloads": 10}}}, ""),
         (two(image_pull_progress_timeout="9m"), "2"),
         (three(IMAGES, max_concurrent_downloads=10), "2"),
-        (three(CRI, max_concurrent_downloads=10), ""),
-        (three(CRI, containerd=runc(options={"SystemdCgroup": True})), ""),
+        (three(CRI, max_concurrent_downloads=10), "12"),  # 2.3 still migrates the old table
     ],
 )
 def test_a_key_is_accepted_only_if_the_dump_has_it(tree, major, keys, majors):

@@ -83,8 +83,7 @@ class Setup:
         if not is_read:
             return f"containerd does not read this file; add it to imports in {self.path}"
         is_migrated = rules.version_of(_parsed(self.machine.text(path))) < rules.version_of(self.config)
-        is_known = is_migrated or names[0] != "plugins" or len(names) < 2 or self._has_plugin(names[1])
-        if is_known and rules.is_in_force(self.config, names, value, is_migrated=is_migrated):
+        if rules.is_in_force(self._known, names, value, is_migrated=is_migrated):
             return ""
         return "containerd config dump lacks this value: this version has no such key, or another file overrides it"
 
@@ -108,12 +107,11 @@ class Setup:
         return self.machine.ask("containerd", *options, "config", "dump")
 
     @cached_property
-    def _plugins(self) -> dict[str, Any]:
-        return dict(_parsed(self.machine.ask("containerd", "config", "default").out).get("plugins", {}))
-
-    def _has_plugin(self, name: str) -> bool:
-        """The dump repeats the settings of an unknown plugin."""
-        return not self._plugins or name in self._plugins
+    def _known(self) -> dict[str, Any]:
+        """The dump without the settings of unknown plugins, which it repeats."""
+        known = _parsed(self.machine.ask("containerd", "config", "default").out).get("plugins")
+        plugins = {name: each for name, each in self.config.get("plugins", {}).items() if not known or name in known}
+        return {**self.config, "plugins": plugins}
 
     @cached_property
     def _files(self) -> list[tuple[str, dict[str, Any]]]:

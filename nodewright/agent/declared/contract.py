@@ -7,10 +7,12 @@ from typing import Final
 
 from nodewright.agent.settings import RESTORED_UNITS
 
-__all__ = ["FEATURE", "RESTORED_UNITS", "VARIABLE", "Assignment"]
+__all__ = ["EDITS_FEATURE", "FEATURE", "RESTORED_UNITS", "VARIABLE", "Assignment"]
 
 FEATURE: Final = "host-packages/v1"
 """`nodewright-agent --supports FEATURE` exits with 0 if the agent knows this contract."""
+EDITS_FEATURE: Final = "host-packages/v2"
+"""The same with `validate`, `before` and `all`, which an older agent would ignore."""
 VARIABLE: Final = "NODEWRIGHT_HOST_PACKAGE"
 """The environment variable with the `Assignment` as JSON."""
 

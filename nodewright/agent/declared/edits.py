@@ -98,7 +98,7 @@ def check(machine: Machine, target: str, draft: Entry, edits: Iterable[Edit]) ->
     """Raise AgentError if the file can be parsed and the draft cannot, or if an edit rejects the draft."""
     before, after = entries.read(machine, target).content or b"", draft.content or b""
     format_ = documents.apparent_format(target, before)
-    if format_ and len(before) <= documents.LARGEST:
+    if format_:
         problem = documents.syntax_error(after, format_)
         if problem and not documents.syntax_error(before, format_):
             raise AgentError(

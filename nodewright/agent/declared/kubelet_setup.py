@@ -111,9 +111,8 @@ def _found(machine: Machine) -> Setup:
             raise AgentError("kubelet: it runs without --config and --config-dir; set its flags with lines instead")
     else:
         file, directory, flags = _from_files(machine, unit)
-    for path in filter(None, (file, directory)):
-        if not machine.path(path).exists():
-            raise AgentError(f"kubelet: it is started with {path}, which the host lacks; create it, or use configFiles")
+    if file and not machine.path(file).is_file():
+        raise AgentError(f"kubelet: it is started with {file}, which the host lacks; restore that file first")
     file, directory = (each and machine.name(machine.path(normalized(each))) for each in (file, directory))
     return Setup(file, directory, flags, unit)
 

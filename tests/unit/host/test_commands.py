@@ -134,6 +134,7 @@ def test_a_mistake_gets_one_error_that_names_its_cause(package, message):
         ("sysctls: {net/netfilter/nf_conntrack_max: 2}", 1),
         ("units: [{name: a.service, content: a}]", 0),
         ("files: [{path: /etc/containerd/config.toml, content: a = 1}]", 0),
+        ("configFiles: [{path: /etc/containerd/config.toml, set: {a: 1}}]", 0),
         ("lines: [{path: /var/lib/kubelet/kubeadm-flags.env, line: a}]", 0),
     ],
 )

@@ -9,7 +9,7 @@ import pytest
 
 from nodewright.agent.arguments import parse
 from nodewright.agent.declared import contract, stage
-from nodewright.agent.main import run
+from nodewright.agent.main import main, run
 from nodewright.agent.shutdown import Shutdown
 from nodewright.api.host import DECLARATION_FILE
 from nodewright.api.nodewright import parse_nodewright_spec
@@ -123,3 +123,12 @@ def test_an_image_without_this_agent_is_named_as_the_cause(tmp_path):
     for path, code in ((Path(sys.executable).parent, 0), (tmp_path, 1)):
         assert subprocess.call(command, env={**env_of(first), "PATH": str(path)}) == code
     assert message.read_text().startswith("the agent image agent:7 cannot run host packages")
+
+
+@pytest.mark.parametrize("field", [{}, {"all": True}, {"before": "a"}, {"validate": ["a", "{path}"]}])
+def test_an_agent_that_would_ignore_a_field_of_a_line_does_not_run(field):
+    """CFG-3, HST-9."""
+    host = {"lines": [{"path": "/a", "line": "a", **field}]}
+    script = pod_of(cr_of(host), data=configuration(host))["initContainers"][0]["command"][-1]
+    assert f"--supports {contract.EDITS_FEATURE if field else contract.FEATURE} " in script
+    assert main(["--supports", contract.EDITS_FEATURE]) == 0
