@@ -1,4 +1,4 @@
-"""The operator and its webhooks under the package policy (POL-4)."""
+"""The operator, its webhooks and the plugin under the package policy (POL-4)."""
 
 import json
 
@@ -7,6 +7,7 @@ import pytest
 from controller_runtime.testing.control_plane import ControlPlane
 from nodewright.api import keys
 from tests.cluster.admission_place import eventually, open_place
+from tests.cluster.plugin import run_plugin
 from tests.cluster.policed import NODEWRIGHTS, SCRIPT, SKYHOOKS, TUNING, Policed, image
 
 
@@ -40,6 +41,11 @@ def test_an_earlier_nodewright_keeps_running_and_a_user_rolls_out_an_allowed_sys
     assert policed.author.patch("earlier", {"spec": {"packages": {"tuning": TUNING}}}, keep=True).denial == ""
     eventually(lambda: "tuning" in json.dumps(read(policed, "earlier")["status"].get("nodeState")))
     until_complete(policed, "earlier")
+
+    done = run_plugin(policed.cluster, ["rollback", "earlier", "--to", "1", "-y"])  # administrators are not exempt
+    said = " ".join(done.stderr.split())
+    assert (done.returncode, "package script: host.scripts is not allowed" in said) == (1, True), said
+    assert "nodewright-admin" not in said
 
     assert policed.author.send("DELETE", f"{NODEWRIGHTS}/earlier").denial == ""
     eventually(lambda: read(policed, "earlier").get("code") == 404)

@@ -292,6 +292,8 @@ def explained(error: ApiError | TransportError | ConfigError) -> str:
     match error:
         case Unauthorized():
             return f"authentication failed: {error.message or error.reason}; log in again, or choose another --context"
+        case Forbidden() if "ValidatingAdmissionPolicy" in error.message:
+            return error.message  # no role would help, and the policy's message has the way out
         case Forbidden():
             return (
                 f"permission denied: {error.message}; "
