@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from nodewright.api.workloads import Pacing
-from nodewright.engine.health.suspicion import has_foreign_mark, is_suspect
+from nodewright.engine.health.suspicion import has_foreign_mark, is_suspect, was_suspect
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.writes.context import Context
@@ -32,8 +32,8 @@ def observed(context: Context, node: Node, state: NodeHealth | None, before: Unp
     if before.noticed:
         return before
     if isinstance(seen, DeletedNodes) and (versions := seen.notices.get(node.metadata.uid)):
-        (earlier, node), state = versions, health_of(scope.name, versions[0])
-        before = replace(before, sick=is_suspect(scope, earlier, state))
+        earlier, node = versions
+        before = replace(before, sick=was_suspect(scope, earlier))
     # If a mark and the notice are first seen together, their order is unknown, and the rollout stops.
     return replace(before, sick=before.sick or has_foreign_mark(scope, node, state), noticed=True)
 
@@ -42,6 +42,8 @@ def has_failed_by_removal(context: Context, uid: str, entry: UnprovenNode) -> bo
     """Whether a deleted node was suspect when its first notice arrived or, without one, when it was last seen."""
     if (last := context.snapshot.deleted_nodes.get(uid)) is None:
         return entry.sick
+    if not context.scope.neighbours.has_notice(last):
+        return was_suspect(context.scope, last)
     return observed(context, last, health_of(context.cr.name, last), entry).sick
 
 
@@ -50,7 +52,10 @@ def origin_of(node: NodeFacts, origins: dict[str, Origin]) -> str:
     state, origin = node.health, Origin(batch=_batch_of(node))
     if state is not None:
         origin = Origin(origin.batch, state.baseline, state.expected, state.marks)
+    if origins and origins[last := next(reversed(origins))] == origin:
+        return last
     key = f"{zlib.crc32(msgspec.json.encode(origin, order='sorted')):08x}"
+    origins.pop(key, None)
     origins[key] = origin
     return key
 

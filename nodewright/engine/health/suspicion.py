@@ -6,7 +6,7 @@ from nodewright.engine.health.checks import lacks_resources
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.marks import marks_of
 from nodewright.engine.node.unresponsive import is_ready
-from nodewright.model.health import NodeHealth
+from nodewright.model.health import NodeHealth, health_of
 from nodewright.model.objects import Node
 
 _OF_A_SHUTDOWN: Final = ("condition ", "taint node.kubernetes.io/", "taint node.cloudprovider.kubernetes.io/")
@@ -23,11 +23,16 @@ def is_suspect(scope: Scope, node: Node, state: NodeHealth | None) -> bool:
     """Whether the node has failed if it is removed now."""
     if not is_ready(node) or not scope.spec.node_selector_matcher(node.metadata.labels):
         return True
-    if state is None or scope.spec.health is None:
+    if state is None:
         return False
-    fails = state.failure is not None and not state.failure.unknown
-    lacks = state.is_checked and lacks_resources(scope.spec.health, node, state)
-    return fails or lacks or bool(new_marks(scope, node, state))
+    return (state.failure is not None and not state.failure.unknown) or bool(new_marks(scope, node, state))
+
+
+def was_suspect(scope: Scope, node: Node) -> bool:
+    """Whether this version of a node was suspect. The checks may never have run on it."""
+    state, health = health_of(scope.name, node), scope.spec.health
+    lacks = health is not None and state is not None and state.is_checked and lacks_resources(health, node, state)
+    return lacks or is_suspect(scope, node, state)
 
 
 def has_foreign_mark(scope: Scope, node: Node, state: NodeHealth | None) -> bool:

@@ -17,8 +17,9 @@ _PROBLEMS: Final = KUBELET_CONDITIONS | {
 
 def marks_of(scope: Scope, node: Node) -> tuple[str, ...]:
     """Return the node's taints, condition statuses and holds, without those that never make it suspect."""
-    holds = (f"hold {each.name}" for each in scope.neighbours.holds(node))
-    return tuple(sorted({*_taints(scope, node), *_conditions(scope, node), *holds}))
+    marks = [f"hold {each.name}" for each in scope.neighbours.holds(node)]
+    marks += _taints(scope, node) if node.spec.taints else ()
+    return tuple(sorted({*marks, *_conditions(scope, node)}))
 
 
 def _taints(scope: Scope, node: Node) -> Iterator[str]:
@@ -30,11 +31,11 @@ def _taints(scope: Scope, node: Node) -> Iterator[str]:
 
 def _conditions(scope: Scope, node: Node) -> Iterator[str]:
     checks = scope.spec.health.checks if scope.spec.health is not None else ()
-    wanted = {(each.condition.type, each.condition.status) for each in checks if each.condition}
     for each in node.status.conditions:
-        is_well = (
-            each.status == "True" if each.type.endswith("Ready") else each.status == "False" and each.type in _PROBLEMS
-        )
-        is_apart = each.type in NOTICE_CONDITIONS or each.type.startswith(keys.PREFIX)
-        if not (is_well or is_apart or (each.type, each.status) in wanted):
-            yield f"condition {each.type}={each.status}"
+        type_, status = each.type, each.status
+        if type_.startswith(keys.PREFIX) or type_ in NOTICE_CONDITIONS:
+            continue
+        if status == "True" if type_.endswith("Ready") else status == "False" and type_ in _PROBLEMS:
+            continue
+        if not any(it.condition and (it.condition.type, it.condition.status) == (type_, status) for it in checks):
+            yield f"condition {type_}={status}"
