@@ -323,6 +323,12 @@ def e2e(session: nox.Session) -> None:
 
 
 @nox.session
+def containerd(session: nox.Session) -> None:
+    """The agent's verdicts on configurations, against the installed containerd and 2.x; needs root and Go."""
+    _pytest(session, ["tests/containerd"], "-p", "no:xdist")
+
+
+@nox.session
 def vm(session: nox.Session) -> None:
     """Reboots, restarts and power cuts on a Debian guest under QEMU; needs root, and fails with what else it lacks."""
     _pytest(session, ["tests/vm"], "-p", "no:xdist", "-v", "--durations=0", "--durations-min=10", CI="true")

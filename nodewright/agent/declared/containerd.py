@@ -34,7 +34,7 @@ def with_boot_steps(items: Iterable[Item]) -> Iterator[Item]:
     for item in items:
         yield item
         if isinstance(item, Document) and item.target == distributions.CONTAINERD:
-            yield from (_BootStep(item.label, item.target, part) for part in ("copies", "unit"))
+            yield _Copies(item.label, item.target, "containerd.service")
 
 
 def checks(items: Iterable[Item]) -> list[Item]:
@@ -133,17 +133,11 @@ class Mirror(_Check):
 
 
 @dataclass(frozen=True)
-class _BootStep(Document):
-    """Stands for one of the two items of `rewrites`. Only a running host tells whether it has containerd's unit."""
-
-    @property
-    def key(self) -> str:
-        return f"boot step {self.initial}"
+class _Copies(rewrites.Copies):
+    """Stands for what keeps the keys at boot. Only a running host tells whether it has containerd's unit."""
 
     def on(self, machine: Machine) -> Item:
-        document, unit = Document(self.label, self.target).on(machine), "containerd.service"
-        if not (machine.runs_systemd and programs.has_unit(machine.host, unit) and rewrites.is_plain(document.target)):
-            return document
-        if self.initial == "copies":
-            return rewrites.Copies(self.label, document.target, unit)
-        return rewrites.drop_in(self.label, document.target, unit).on(machine)
+        document = Document(self.label, self.target).on(machine)
+        if machine.runs_systemd and programs.has_unit(machine.host, self.unit) and rewrites.is_plain(document.target):
+            return rewrites.Copies(self.label, document.target, self.unit)
+        return document

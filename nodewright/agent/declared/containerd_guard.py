@@ -7,6 +7,7 @@ import copy
 from collections.abc import Iterable, Iterator
 from typing import Callable
 
+from nodewright.agent import cri
 from nodewright.agent.declared import containerd, edits, entries, rewrites
 from nodewright.agent.declared.containerd_setup import Setup
 from nodewright.agent.declared.item import Item, Record
@@ -27,7 +28,9 @@ def guarded(machine: Machine, items: Iterable[Item], give_up: Callable[[list[Rec
     before, problem = _State(machine, {item.target for item in edited}), Setup(machine).problem
     try:
         yield
-        if not problem and before.has_changed() and (found := Setup(machine).problem):
+        # The host's own files may have CRI disabled. The undo returns to them unless that would stop a running CRI.
+        matters = before.records() or (machine.live and cri.serving(machine.host))
+        if matters and not problem and before.has_changed() and (found := Setup(machine).problem):
             raise containerd.RejectedError(f"{edited[0].label}: {machine.redacted(found)}")
     except AgentError as error:
         is_rejected = any(isinstance(each, containerd.RejectedError) for each in (error, error.__cause__))

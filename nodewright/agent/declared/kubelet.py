@@ -40,7 +40,8 @@ _STATES: Final = {
 
 def items(declared: Mapping[str, Any]) -> Iterator[Item]:
     """Yield the items of `kubelet`. Their target is known only on the host."""
-    yield from (_Part(KIND, KIND, part) for part in ("document", "copies", "unit"))
+    yield _File(KIND, KIND)
+    yield _Copies(KIND, KIND)
     if _EVICTION in declared:
         yield Thresholds(f"{KIND}[{_EVICTION}]", KIND, [_EVICTION], _THRESHOLDS)
     for names, value in data.leaves(declared):
@@ -48,20 +49,21 @@ def items(declared: Mapping[str, Any]) -> Iterator[Item]:
 
 
 @dataclass(frozen=True)
-class _Part(Document):
-    """Stands for an item that the fields need on the host. A drop-in survives a boot without the last two."""
-
-    @property
-    def key(self) -> str:
-        return f"{KIND} {self.initial}"
+class _File(Document):
+    """Stands for the file that holds the fields."""
 
     def on(self, machine: Machine) -> Item:
         setup = kubelet_setup.find(machine)
-        if setup.directory or self.initial == "document":
-            return Document(self.label, setup.target, _DROP_IN if setup.directory else "")
-        if self.initial == "copies":
-            return rewrites.Copies(self.label, setup.target, setup.unit)
-        return rewrites.drop_in(self.label, setup.target, setup.unit).on(machine)
+        return Document(self.label, setup.target, _DROP_IN if setup.directory else "")
+
+
+@dataclass(frozen=True)
+class _Copies(rewrites.Copies):
+    """Stands for what keeps the fields at boot. A drop-in needs nothing."""
+
+    def on(self, machine: Machine) -> Item:
+        setup = kubelet_setup.find(machine)
+        return _File(KIND, KIND).on(machine) if setup.directory else rewrites.Copies(KIND, setup.target, setup.unit)
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,6 @@
 """What happens when containerd rejects its files. tests/containerd checks the verdicts against real daemons."""
 
+import contextlib
 import itertools
 import socket
 import threading
@@ -179,3 +180,14 @@ def test_only_a_message_counts_as_an_answer_of_cri(tmp_path, monkeypatch, reply,
         thread.start()
         assert cri.answers("cri") == answers
         thread.join()
+
+
+@pytest.mark.parametrize("is_serving", [False, True])
+def test_the_undo_returns_to_a_file_without_cri_unless_cri_is_running(host, tree, monkeypatch, is_serving):
+    """CFG-3."""
+    monkeypatch.setattr(cri, "answers", lambda _: is_serving)
+    tree.put(CONFIG, 'disabled_plugins = ["cri"]\n')
+    host.apply({"files": [{"path": CONFIG, "content": STOCK}]})
+    with pytest.raises(AgentError, match="would not start") if is_serving else contextlib.nullcontext():
+        host.apply({})
+    assert (tree.text(CONFIG) == STOCK) == is_serving

@@ -1,5 +1,6 @@
 """The kind `kubelet`, on the layouts that the platforms' sources describe."""
 
+import itertools
 import json
 import re
 import subprocess
@@ -11,6 +12,7 @@ from nodewright.agent import programs
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
 from tests.unit.host.test_commands import RECIPES, linted
+from tests.unit.host.test_killed import killed_at
 
 HEAD = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"}
 YAML, JSON = yaml.safe_dump({**HEAD, "maxPods": 110}), json.dumps({**HEAD, "maxPods": 110}, indent=4)
@@ -88,6 +90,41 @@ def test_the_recipes_work_unchanged_on_each_platform(tree, files, recipe):
     furnish(tree, files)
     assert tree.apply(host, live=True).warnings == []
     assert effective(tree, files) == {**HEAD, "maxPods": 110, **host["kubelet"]}
+
+
+@pytest.mark.parametrize("files", PLATFORMS.values(), ids=PLATFORMS)
+def test_a_field_that_is_already_right_causes_no_write(tree, files):
+    """CFG-1, CFG-2."""
+    original, host = furnish(tree, files), {"kubelet": {"maxPods": 110}}
+    assert (tree.compare(host), tree.apply(host).differences, tree.snapshot(state=False)) == ([], [], original)
+
+
+def test_a_missing_step_for_the_boot_is_drift_that_needs_no_interrupt(tree):
+    """CFG-2."""
+    tree.put(EKS, JSON)
+    tree.apply(PODS)
+    (tree / "/etc/systemd/system/kubelet.service.d/zz-nodewright-keys.conf").unlink()
+    assert [each.is_live for each in tree.apply(PODS).differences] == [True]
+    assert tree.compare(PODS) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("files", [PLATFORMS["EKS"], PLATFORMS["k3s"]])
+def test_a_killed_run_leaves_the_kubelet_all_of_its_fields_or_none(tree, files):
+    """CFG-3, HST-5."""
+    host = {"kubelet": {"cpuManagerPolicy": "static", "systemReserved": {"cpu": "1"}, "maxPods": 200}}
+    original = furnish(tree, files)
+    for number in itertools.count():
+        killed = killed_at(number, lambda: tree.apply(host))
+        start(tree)
+        assert effective(tree, files) in ({**HEAD, "maxPods": 110}, {**HEAD, **host["kubelet"]}), number
+        tree.apply(host if number % 2 else {})
+        for step in itertools.count(0, 7):
+            if not killed_at(step, lambda: tree.apply({})):
+                break
+        assert tree.snapshot() == original, number
+        if not killed:
+            break
 
 
 def test_a_new_version_of_the_platforms_file_is_not_overwritten_and_a_repair_builds_on_it(tree):
