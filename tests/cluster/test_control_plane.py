@@ -70,10 +70,10 @@ def keeper_pid(folder: Path) -> int:
     return next(pid for pid in server_pids(folder) if b"keeper.py" in Path(f"/proc/{pid}/cmdline").read_bytes())
 
 
-def test_the_servers_have_the_pinned_version(control_plane: ControlPlane) -> None:
+def test_the_servers_have_the_pinned_version(control_plane: ControlPlane, control_plane_programs: Programs) -> None:
     version = json.loads(control_plane.kubectl("version", "--output=json"))
     assert version["serverVersion"]["gitVersion"] == version["clientVersion"]["gitVersion"]
-    if own.kubectl_program.parent == cache_folder():
+    if control_plane_programs.folder == cache_folder():
         assert version["serverVersion"]["gitVersion"] == f"v{kubernetes_version()}"
 
 

@@ -1,5 +1,6 @@
-"""A small API server in memory: enough of the patch types, versions and preconditions to prove what the executor's
-writes mean.
+"""A store of objects behind a client's methods, to prove what the executor's writes mean.
+
+Patches are applied by the embedded server's code. Nothing is validated, so a test can store any object or change it.
 
 It keeps a log of requests, and answers the next requests with what a test puts into `faults`.
 """
@@ -11,7 +12,13 @@ from typing import Any
 import anyio
 import msgspec
 
-from controller_runtime.testing.api_server.objects.patches import PatchError, json_patch
+from controller_runtime.testing.api_server.objects.merge_tables import schema_of
+from controller_runtime.testing.api_server.objects.patches import (
+    PatchError,
+    json_patch,
+    merge_patch,
+    strategic_merge_patch,
+)
 from controller_runtime.transport import AlreadyExists, ApiError, Conflict, Invalid, NotFound, PatchType, Resource
 from controller_runtime.transport.errors import Status, api_error
 
@@ -63,8 +70,9 @@ class FakeApi:
             case PatchType.MERGE | PatchType.STRATEGIC:
                 self._preconditions(before, body.get("metadata", {}))
                 if patch_type is PatchType.STRATEGIC:
-                    body = _with_conditions(before, body)
-                after = _merged(after, body)
+                    after = strategic_merge_patch(after, body, schema_of(resource.group, resource.kind))
+                else:
+                    after = merge_patch(after, body)
         if after != before:
             after["metadata"]["resourceVersion"] = self._next()
         self.objects[resource.plural, name] = after
@@ -149,30 +157,6 @@ class FakeApi:
         items = [found for (plural, _), found in self.objects.items() if plural == resource.plural]
         items = [each for each in items if not label_selector or label_selector in each["metadata"].get("labels", {})]
         return msgspec.json.encode({"kind": "List", "metadata": {}, "items": items or None})
-
-
-def _merged(document: Any, patch: Any) -> Any:
-    if not isinstance(patch, dict):
-        return patch
-    result = dict(document) if isinstance(document, dict) else {}
-    for key, value in patch.items():
-        if value is None:
-            result.pop(key, None)
-        else:
-            result[key] = _merged(result.get(key), value)
-    return result
-
-
-def _with_conditions(before: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
-    """Merged by type as the API server does it: of a type that is there twice the first entry is changed."""
-    kept = list(before.get("status", {}).get("conditions", []))
-    for entry in body["status"]["conditions"]:
-        if entry.get("$patch") == "delete":
-            kept = [each for each in kept if each["type"] != entry["type"]]
-            continue
-        place = next((place for place, each in enumerate(kept) if each["type"] == entry["type"]), len(kept))
-        kept[place : place + 1] = [{**(kept[place] if place < len(kept) else {}), **entry}]
-    return {**body, "status": {**body["status"], "conditions": kept}}
 
 
 def _json_patched(document: Any, operations: list[dict[str, Any]]) -> Any:

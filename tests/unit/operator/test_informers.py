@@ -1,20 +1,22 @@
 """How the operator's watches are opened."""
 
-from typing import Any, cast
+from typing import Any
 
 import anyio
 
 from controller_runtime.clock import SystemClock
-from controller_runtime.transport import Client
+from nodewright.api.crd import all_crds
 from nodewright.operator.caches.informers import Informers
-from tests.unit.simulator.fake_api import FakeApi
+from tests.unit.simulator.unreliable_client import UnreliableClient
 
 
-class Watched(FakeApi):
+class Watched(UnreliableClient):
     """Notes which watches are gathered, by plural."""
 
     def __init__(self) -> None:
         super().__init__()
+        for crd in all_crds():
+            self.server.load(crd)
         self.gathered: dict[str, bool] = {}
 
     async def stream(self, path: str, *, query: dict[str, str], gather: bool) -> Any:
@@ -27,7 +29,7 @@ async def test_orders_are_taken_in_as_they_come_and_what_happens_to_nodes_is_gat
     removed.
     """
     api = Watched()
-    informers = Informers(cast("Client", api), namespace="nodewright", clock=SystemClock())
+    informers = Informers(api, namespace="nodewright", clock=SystemClock())
     async with anyio.create_task_group() as group:
         for one in informers.by_name.values():
             group.start_soon(one.run)

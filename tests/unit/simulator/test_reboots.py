@@ -9,23 +9,23 @@ import pytest
 from controller_runtime.testing.kubelets import Kubelets
 from controller_runtime.testing.ledger import Event
 from controller_runtime.testing.rules import parse_rule
-from tests.unit.simulator.fake_api import FakeApi
 from tests.unit.simulator.pods import REBOOT_ARGS
 from tests.unit.simulator.test_kubelets import add_pod, serving
+from tests.unit.simulator.unreliable_client import UnreliableClient
 
 pytestmark = pytest.mark.looptime
 
 
-def add_interrupt(api: FakeApi, args: list[str] = REBOOT_ARGS) -> None:
+def add_interrupt(api: UnreliableClient, args: list[str] = REBOOT_ARGS) -> None:
     add_pod(api, initContainers=[{"name": "interrupt", "args": args}], restartPolicy="OnFailure")
 
 
-def boot_id(api: FakeApi) -> str:
-    return api.objects["nodes", "n0"]["status"]["nodeInfo"]["bootID"]
+def boot_id(api: UnreliableClient) -> str:
+    return api.node("n0")["status"]["nodeInfo"]["bootID"]
 
 
-def ready(api: FakeApi) -> str:
-    return next(one["status"] for one in api.objects["nodes", "n0"]["status"]["conditions"] if one["type"] == "Ready")
+def ready(api: UnreliableClient) -> str:
+    return next(one["status"] for one in api.node("n0")["status"]["conditions"] if one["type"] == "Ready")
 
 
 def reboots(kubelets: Kubelets) -> int:
@@ -38,7 +38,7 @@ def reboots(kubelets: Kubelets) -> int:
      ":pull_failure=5", "attempt=1:hang", ":slow_shutdown", ":delayed_shutdown"],
 )  # fmt: skip
 async def test_a_reboot_interrupt_that_succeeds_ends_in_one_new_boot(rule: str) -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, rule) as kubelets:
         before = boot_id(api)
         add_interrupt(api)
@@ -50,7 +50,7 @@ async def test_a_reboot_interrupt_that_succeeds_ends_in_one_new_boot(rule: str) 
 
 
 async def test_in_a_slow_shutdown_the_pod_succeeds_and_other_pods_still_run() -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, ":slow_shutdown=60") as kubelets:
         before = boot_id(api)
         add_interrupt(api)
@@ -64,13 +64,13 @@ async def test_in_a_slow_shutdown_the_pod_succeeds_and_other_pods_still_run() ->
 
 
 async def test_a_graceful_shutdown_ends_and_rejects_pods_and_the_jobs_next_pod_does_not_reboot() -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, ":graceful_shutdown=60") as kubelets:
         add_interrupt(api)
         await asyncio.sleep(10)
         add_pod(api, "early")
         await asyncio.sleep(10)
-        reasons = [api.objects["pods", name]["status"]["reason"] for name in ("p", "early")]
+        reasons = [api.pod(name)["status"]["reason"] for name in ("p", "early")]
         assert (reasons, ready(api), reboots(kubelets)) == (["Terminated", "NodeShutdown"], "False", 0)
         await asyncio.sleep(60)
         add_pod(api, "late", initContainers=[{"name": "interrupt", "args": REBOOT_ARGS}], restartPolicy="OnFailure")
@@ -79,7 +79,7 @@ async def test_a_graceful_shutdown_ends_and_rejects_pods_and_the_jobs_next_pod_d
 
 
 async def test_another_reboot_ends_a_slow_shutdown() -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, ":slow_shutdown=60") as kubelets:
         add_interrupt(api)
         await asyncio.sleep(10)
@@ -90,7 +90,7 @@ async def test_another_reboot_ends_a_slow_shutdown() -> None:
 
 @pytest.mark.parametrize(("rule", "phase"), [(":never_boot", "Pending"), (":never_boot=5", "Succeeded")])
 async def test_a_host_that_never_boots_stays_down_until_it_is_powered_on(rule: str, phase: str) -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, rule) as kubelets:
         before = boot_id(api)
         add_interrupt(api)
@@ -107,7 +107,7 @@ async def test_a_host_that_never_boots_stays_down_until_it_is_powered_on(rule: s
 
 
 async def test_a_skipped_reboot_succeeds_under_the_same_boot_id() -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, ":skip_reboot") as kubelets:
         before = boot_id(api)
         add_interrupt(api)
@@ -117,7 +117,7 @@ async def test_a_skipped_reboot_succeeds_under_the_same_boot_id() -> None:
 
 @pytest.mark.parametrize("rule", [":never_boot", ":slow_shutdown", ":skip_reboot", "container=interrupt:never_boot"])
 async def test_rules_about_reboots_leave_other_containers_alone(rule: str) -> None:
-    api = FakeApi()
+    api = UnreliableClient()
     async with serving(api, rule) as kubelets:
         add_interrupt(api, ["interrupt", "eyJ0eXBlIjogIm5vX29wIn0="])  # a no_op
         add_pod(api, "stage", job="stage")
