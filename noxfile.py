@@ -28,7 +28,7 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 _BIN = Path(sys.executable).parent
 _OLDEST_KUBERNETES = "1.30.3"
-_SHORT_SEEDS = 60
+_SHORT_SEEDS = 20
 _SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "500"))
 _CORES = os.cpu_count() or 1
 _SPREAD = ["-n", "auto", "--dist", "worksteal"]
@@ -133,9 +133,9 @@ def _cluster(session: nox.Session, backend: str, *options: str, **env: str) -> N
 
 @nox.session(name="cluster-control-plane")
 def cluster_control_plane(session: nox.Session) -> None:
-    """Tests of behaviour on a real control plane."""
+    """Tests of behaviour on a real control plane, without those marked `slow`."""
     _build_control_plane(session)
-    _cluster(session, "control-plane")
+    _cluster(session, "control-plane", "-m", "not slow")
 
 
 @nox.session
@@ -152,7 +152,7 @@ def _play_seeds(session: nox.Session, start: int, stop: int) -> None:
 
 @nox.session(name="simulation-short")
 def simulation_short(session: nox.Session) -> None:
-    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 60
+    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 20
     seeds.
     """
     _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "not slow")
@@ -182,6 +182,13 @@ def contract(session: nox.Session) -> None:
     """Compares the embedded API server and its controllers with the real ones."""
     _build_control_plane(session, newest=True)
     _pytest(session, ["tests/contract"], "-n", "3", "--dist", "worksteal", **_SHARED_CORES)
+
+
+@nox.session(name="cluster-slow")
+def cluster_slow(session: nox.Session) -> None:
+    """The tests on a real control plane that are marked `slow`: large fleets, long tables, and the test doubles."""
+    _build_control_plane(session)
+    _cluster(session, "control-plane", "-m", "slow")
 
 
 @nox.session(name="cluster-embedded")
@@ -290,7 +297,15 @@ def simulation(session: nox.Session) -> None:
 @nox.session
 def clusters(session: nox.Session) -> None:
     """`contract`, the cluster suite on both backends, `chart`, `faults` and `simulation`."""
-    for each in ("contract", "cluster-embedded", "cluster-control-plane", "chart", "faults", "simulation"):
+    for each in (
+        "contract",
+        "cluster-embedded",
+        "cluster-control-plane",
+        "cluster-slow",
+        "chart",
+        "faults",
+        "simulation",
+    ):
         session.notify(each, [])
 
 

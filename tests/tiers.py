@@ -1,8 +1,8 @@
 """Runs `make test` or `make test-all`: `python -m tests.tiers test`.
 
-A tier is a list of nox sessions. They run one after another, also after a failure, and a summary of each suite's
-result, time and skipped tests comes last. The sessions leave their JUnit reports in `REPORTS`, which is where the
-counts come from.
+A tier is a list of nox sessions. They run one after another beside a simulation, also after a failure, and a summary of
+each suite's result, time and skipped tests comes last. The sessions leave their JUnit reports in `REPORTS`, which is
+where the counts come from.
 """
 
 import contextlib
@@ -35,13 +35,15 @@ class Step:
     background: str | None = None
 
 
-_TEST = Step(("lint", "types", "unit", "promises", "cluster-control-plane", "chart", "simulation-short"))
+# The simulation runs in virtual time, and takes the CPU that mypy and the waiting clusters leave.
+_TEST = Step(("lint", "types", "unit", "promises", "cluster-control-plane", "chart"), background="simulation-short")
 TIERS = {
     "test": (_TEST,),
     "test-all": (
         _TEST,
-        # These mostly wait for a cluster; the simulation runs in virtual time and takes the CPU that they leave.
-        Step(("contract", "cluster-embedded", "cluster-oldest", "faults"), background="simulation-long"),
+        Step(
+            ("contract", "cluster-slow", "cluster-embedded", "cluster-oldest", "faults"), background="simulation-long"
+        ),
         Step(("unit-slow", "lowest", "other-pythons", "release", "workflows")),
     ),
 }

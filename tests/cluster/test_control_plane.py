@@ -141,6 +141,7 @@ def test_a_create_beyond_the_operators_rights_is_refused_by_the_server(
     )
 
 
+@pytest.mark.slow
 def test_two_control_planes_run_at_once_on_ports_of_their_own(control_plane: ControlPlane, own: ControlPlane) -> None:
     assert control_plane.server != own.server
     own.kubectl("create", "namespace", "only-here")
@@ -158,6 +159,7 @@ def test_any_other_cluster_is_used_through_its_kubeconfig(control_plane: Control
     assert control_plane.admin_kubeconfig.exists(), "what was given is left alone"
 
 
+@pytest.mark.slow
 def test_a_killed_api_server_comes_back_on_its_port_with_its_objects(own: ControlPlane) -> None:
     own.kubectl("create", "configmap", "kept", "--namespace=default")
     port = int(own.server.rpartition(":")[2])
@@ -170,12 +172,14 @@ def test_a_killed_api_server_comes_back_on_its_port_with_its_objects(own: Contro
     assert own.kubectl("get", "configmap", "kept", "--namespace=default", "--output=name") == "configmap/kept\n"
 
 
+@pytest.mark.slow
 def test_a_paused_api_server_answers_nothing_until_it_goes_on(own: ControlPlane) -> None:
     with own.paused_api_server(), pytest.raises(TimeoutError):
         own.request("GET", "/readyz", timeout=1)
     assert own.request("GET", "/readyz") == "ok"
 
 
+@pytest.mark.slow
 def test_a_watch_from_before_a_compaction_and_a_restart_is_answered_410(own: ControlPlane) -> None:
     old = own.request("GET", "/api/v1/namespaces/default/configmaps")["metadata"]["resourceVersion"]
     for number in range(3):
@@ -188,6 +192,7 @@ def test_a_watch_from_before_a_compaction_and_a_restart_is_answered_410(own: Con
     assert '"code":410' in text.replace(" ", "")
 
 
+@pytest.mark.slow
 def test_the_audit_log_names_who_did_what(own: ControlPlane) -> None:
     own.kubectl("create", "configmap", "audited", "--namespace=default")
 
@@ -210,6 +215,7 @@ def test_a_server_that_ends_is_reported_with_the_last_lines_of_its_log(control_p
     assert not broken.folder.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="counts processes in /proc")
 @pytest.mark.parametrize("victim", ["launcher", "keeper"])
 def test_no_server_outlives_a_kill_of_what_started_it(control_plane_programs: Programs, victim: str) -> None:
@@ -249,6 +255,7 @@ def test_the_keeper_ends_with_its_launcher_though_a_fork_holds_their_pipe_open(t
         assert eventually(lambda: not folder.exists())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="counts processes in /proc")
 def test_a_paused_server_ends_with_its_launcher_too(control_plane_programs: Programs) -> None:
     with ControlPlane(programs=control_plane_programs) as paused:

@@ -8,6 +8,8 @@ import json
 from collections import Counter
 from typing import Any, Final, NamedTuple
 
+import pytest
+
 from tests.cluster.legacy import OLD, SKYHOOK, Legacy, legacy_kinds, old_entry, state_of
 from tests.cluster.observer import KEY, NODE
 from tests.cluster.scenario import Scenario, package, scenario
@@ -115,6 +117,7 @@ def ran(s: Scenario, node: str, cr: str | None = None) -> list[str]:
     return sorted((stage for stage in stages if stage), key=order.index)
 
 
+@pytest.mark.slow
 @scenario(within=300, exclusive=True)
 async def test_fifty_nodes_in_every_state_go_on_from_where_they_were(s: Scenario) -> None:
     """MIG-4, MIG-6, LIF-4, CHG-6, CHG-7: each node runs exactly what was not complete there, once; the old keys stay
@@ -177,6 +180,7 @@ async def test_a_skyhook_that_rests_is_taken_over_and_rests_on(s: Scenario) -> N
             assert ran(s, nodes[status], name) == list(INSTALL[1:])
 
 
+@pytest.mark.slow
 @scenario(within=180, exclusive=True)
 async def test_an_operator_that_is_killed_in_the_middle_of_it_begins_no_work_and_the_next_one_ends_it(
     s: Scenario,

@@ -7,6 +7,7 @@ import os
 import socket
 import subprocess
 import sys
+import zlib
 from dataclasses import dataclass
 from string import Template
 
@@ -124,7 +125,12 @@ def outcome(command, row, mocks, folder):
     return seen if ended.returncode == 0 else FAILS, ended.stderr
 
 
-@pytest.mark.parametrize("name", ROWS)
+def _in_tiers(names):
+    """Each row starts two programs, so `make test` runs a fixed eighth of them."""
+    return [pytest.param(name, marks=[pytest.mark.slow] if zlib.crc32(name.encode()) % 8 else []) for name in names]
+
+
+@pytest.mark.parametrize("name", _in_tiers(ROWS))
 def test_the_plugin_reaches_what_kubectl_reaches_as_the_same_user(name, mocks, control_plane_programs, tmp_path):
     """CLI-1, CLI-1a, CLI-1b"""
     row, prefix = ROWS[name], ()

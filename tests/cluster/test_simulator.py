@@ -22,6 +22,8 @@ from controller_runtime.transport import Absent, Client, Resource, TooManyReques
 from tests.patience import Deadline, patient_timeout, until
 from tests.unit.simulator.pods import REBOOT_ARGS
 
+pytestmark = pytest.mark.slow  # as for tests/contract, the subject is a test double
+
 NAMESPACE = Resource(group="", version="v1", plural="namespaces", kind="Namespace", namespaced=False)
 JOB = Resource(group="batch", version="v1", plural="jobs", kind="Job", namespaced=True)
 BUDGET = Resource(
