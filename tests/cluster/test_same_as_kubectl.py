@@ -4,6 +4,7 @@ import base64
 import contextlib
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -116,10 +117,10 @@ def outcome(command, row, mocks, folder):
     finally:
         os.close(keyboard)
         os.close(terminal)
-    more = {
+    more = {  # an older kubectl also warns about the version that the mock reports
         "plugin": (folder / "asked").exists() and json.loads((folder / "asked").read_text()),
         "stored": all(token in (folder / "config").read_text() for token in (RENEWED, "second")),
-        "warnings": [line for line in ended.stderr.splitlines() if line.startswith("Warning: ")],
+        "warnings": [line for line in ended.stderr.splitlines() if re.match("Warning: (?!version difference)", line)],
     }
     seen = mocks.seen | {key: value for key, value in more.items() if value}
     return seen if ended.returncode == 0 else FAILS, ended.stderr

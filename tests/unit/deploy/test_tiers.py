@@ -78,8 +78,8 @@ def test_test_all_runs_each_session_once_and_every_folder_of_tests():
     folders = {path.relative_to(ROOT).parts[1] for path in (ROOT / "tests").rglob("test_*.py")}
     noxfile = (ROOT / "noxfile.py").read_text()
     in_tiers = noxfile[: noxfile.index("# --- several suites")]
-    assert {each for each in folders if f'"tests/{each}"' not in in_tiers} == {"kubelets", "vm"}, (
-        "only `nox -s kubelets` and `nox -s vm` need root"
+    assert {each for each in folders if f'"tests/{each}"' not in in_tiers} == {"containerd", "kubelets", "vm"}, (
+        "only these need root"
     )
 
 
