@@ -11,7 +11,7 @@ import yaml
 from nodewright.api.shape import Fault, child, entry, needs_quotes
 from nodewright.manifests import kubectl_yaml
 
-_MAPS: Final = ("packages", "sysctls", "sysfs")
+_MAPS: Final = ("packages", "sysctls", "sysfs", "kubelet", "set")
 _ABOVE_HOST: Final = ("spec", "packages", None, "host")
 _WITH_COMMAS: Final = (".kernelArguments", ".parameters")
 _FREE_FORM: Final = re.compile(r"\.host\.(kubelet|configFiles\[\d+\]\.set)\b")
@@ -65,7 +65,7 @@ def _below(node: yaml.Node, path: str) -> Iterator[Changed]:
 def _fields(node: yaml.Node, path: str) -> Iterator[tuple[str, str, yaml.Node]]:
     for key, value in node.value if isinstance(node, yaml.MappingNode) else ():
         name = kubectl_yaml.key_of(key)
-        yield name, entry(path, name) if path.rpartition(".")[2] in _MAPS else child(path, name), value
+        yield name, entry(path, name) if path.rpartition(".")[2] in _MAPS or "." in name else child(path, name), value
 
 
 def _converted(node: yaml.ScalarNode, path: str) -> Iterator[Changed]:

@@ -80,7 +80,7 @@ async def test_a_preview_groups_its_results_and_leaves_nothing(s: Scenario) -> N
     assert s.cr_or_none() is None
 
 
-@scenario(within=240)
+@scenario(within=240, exclusive=True)  # all previews share their rules
 async def test_a_warning_of_the_agent_is_shown_by_the_preview_drift_and_explain(s: Scenario) -> None:
     """CFG-4"""
     (node,) = await s.nodes(1)
@@ -88,7 +88,8 @@ async def test_a_warning_of_the_agent_is_shown_by_the_preview_drift_and_explain(
     await s.apply({"tuning": tuning})
     await s.until_status("complete", within=60)
     report = json.dumps({"result": "differs", "changes": [CHANGE], "warnings": [warning]})
-    s.rules(f"node={node},stage=inspect:fail=1,message={report}", cr="~")
+    for cr in (s.name, "~"):
+        s.rules(f"node={node},stage=inspect:fail=1,message={report}", cr=cr)
     file = s.stage.cluster.admin_kubeconfig.with_name(f"{s.name}.yaml")
     file.write_text(json.dumps(manifest(s.name, s.selector, tuning=tuning)))
     assert f"warning: {warning}" in await plugin(s, "diff", "-f", str(file), "--hosts")
