@@ -52,6 +52,7 @@ class Code(StrEnum):
     FAILED_FIRST = "FailedNodesFirst"  # GUA-3
     MALFORMED = "NodeStateMalformed"  # LIF-4
     STAGE_FAILED = "StageFailed"  # JOB-6
+    REVERTED = "Reverted"  # RVT-6
     RETRY_BACKOFF = "RetryBackoff"  # JOB-6: a failure that the package did not cause
     RUNNING = "Running"
     AWAITING_REBOOT = "AwaitingReboot"  # SAF-5

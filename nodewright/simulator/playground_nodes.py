@@ -100,7 +100,7 @@ async def _serve(operator: LiveOperator, options: argparse.Namespace) -> int:
     ):
         nodes = _Nodes(client, names, NodeTemplate(capacity=_CAPACITY, endpoint=endpoint), options)
         previews = Previews(client, operator.namespace, nodes.machines.hosts)
-        nodes.kubelets.host = lambda step: previews.decide(step) or nodes.machines.hosts.decide(step)
+        nodes.kubelets.host = lambda step: previews.decide(step) or nodes.machines.decide(step)
         tasks = [group.create_task(work) for work in (nodes.kubelets.run(), nodes.send_patches(), previews.run())]
         await nodes.kubelets.wait_ready()
         sys.stdout.write("ready\n")

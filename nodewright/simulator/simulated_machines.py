@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
 
-from controller_runtime.testing.rules import Rule, parse_rule
+from controller_runtime.testing.rules import Outcome, Rule, Step, parse_rule
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.snapshot import Snapshot
@@ -11,6 +11,7 @@ from nodewright.simulator.health_rules import HealthRule, parse_health_rule
 from nodewright.simulator.simulated_health import SimulatedHealth
 from nodewright.simulator.simulated_hosts import HostRule, SimulatedHosts, parse_host_rule
 from nodewright.simulator.simulated_neighbours import NeighbourRule, SimulatedNeighbours, parse_neighbour_rule
+from nodewright.simulator.simulated_reverts import SimulatedReverts
 
 FailRule = Rule | HealthRule | HostRule | NeighbourRule
 
@@ -40,7 +41,17 @@ class SimulatedMachines:
         of_hosts = [each for each in rules if isinstance(each, HostRule)]
         self.health = SimulatedHealth(cluster, specs, of_health, approves=not is_interactive)
         self.hosts = SimulatedHosts(specs, of_hosts, now, defers_drift=is_interactive)
+        self.reverts = SimulatedReverts(
+            lambda: cluster.kubelets,
+            cuts_off=self.hosts.cuts_off,
+            before_change=self.hosts.before_change,
+            items=self.hosts.items,
+        )
         self.neighbours = SimulatedNeighbours(cluster, specs, [it for it in rules if isinstance(it, NeighbourRule)])
+
+    def decide(self, step: Step) -> Outcome | None:
+        """Return how a container ends, if its host decides that."""
+        return self.reverts.decide(step) or self.hosts.decide(step)
 
     def played(self, snapshot: Snapshot) -> Snapshot:
         """Add the simulated health. The rules follow the effective spec, which a rollback changes."""

@@ -41,7 +41,7 @@ class SimulatedReverts:
     """The unconfirmed changes of all hosts.
 
     `cuts_off` says whether a stage's change takes its node away. `before_change` returns what undoes that change.
-    `items` names what a package changes.
+    `items` names what a package changes. `speed` makes the hosts' clocks run faster.
     """
 
     def __init__(
@@ -51,8 +51,10 @@ class SimulatedReverts:
         cuts_off: Callable[[Step], bool],
         before_change: Callable[[Step], Callable[[], None]],
         items: Callable[[Step], str] = lambda _step: "",
+        speed: float = 1.0,
     ) -> None:
         self._kubelets, self._cuts_off, self._before_change, self._items = kubelets, cuts_off, before_change, items
+        self._tick_seconds = TICK_SECONDS / speed
         self._hosts: dict[str, _Host] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -95,7 +97,7 @@ class SimulatedReverts:
         change.reboots |= step.reboots or protection.interrupt == "reboot"
         if not host.is_ticking:
             host.is_ticking = True
-            asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick, step.node, host)
+            asyncio.get_running_loop().call_later(self._tick_seconds, self._tick, step.node, host)
         return False
 
     def _tick(self, name: str, host: _Host) -> None:
@@ -105,7 +107,7 @@ class SimulatedReverts:
             host.armed.clear()
             host.is_ticking = False
             return
-        asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick, name, host)
+        asyncio.get_running_loop().call_later(self._tick_seconds, self._tick, name, host)
         if node.power is not Power.ON or node.shutting_down:
             return
         for change in host.armed.values():

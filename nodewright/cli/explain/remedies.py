@@ -40,7 +40,7 @@ def then_for(reason: Reason, *, cr: str, node: str, package: str, namespace: str
         return Then("kubectl nodewright node ignore", node)
     if reason.code is Code.DRAIN_TIMEOUT and not reason.command:
         return Then(f"kubectl nodewright node reset --nodewright {cr}", node)
-    if reason.code is not Code.STAGE_FAILED:
+    if reason.code not in (Code.STAGE_FAILED, Code.REVERTED):
         return None
     if package and reason.rerun:
         return Then(f"kubectl nodewright package rerun {package} --nodewright {cr} --node", node)
@@ -129,6 +129,7 @@ _COMMANDS: Final[Mapping[Code, Command]] = {
     Code.TAINT: _taint,
     Code.MALFORMED: lambda cr, node, *_: f"kubectl nodewright node reset {node} --nodewright {cr}",
     Code.STAGE_FAILED: _logs,
+    Code.REVERTED: _logs,
     Code.RETRY_BACKOFF: _logs,
     Code.RUNNING: _logs,
     Code.OVERDUE: _logs,
