@@ -99,7 +99,7 @@ spec:
     # Larger writes would exceed the API server's limit on cost or time, which gives no useful message.
     - name: isTooLarge
       expression: >-
-        size(variables.checked) > 2000 ||
+        size(variables.checked) > 1000 ||
         variables.withSysctls.map(n, size(variables.packages[n].host.sysctls)).sum() > 10000
 
     # --- the checks (POL-2, POL-3); each gives a list of messages for each package
@@ -199,7 +199,7 @@ spec:
     - expression: "!variables.isTooLarge"
       reason: Forbidden
       message: >-
-        packagePolicy checks at most 2000 packages and 10000 sysctls in one write; split the NodeWright, or ask a member
+        packagePolicy checks at most 1000 packages and 10000 sysctls in one write; split the NodeWright, or ask a member
         of packagePolicy.exemptGroups
     - expression: "size(variables.checked) == 0 || variables.isTooLarge || size(variables.problems) == 0"
       reason: Forbidden
