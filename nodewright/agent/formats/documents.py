@@ -115,6 +115,8 @@ def edited(content: bytes, format_: str, path: Sequence[str], value: Any) -> byt
     )
     with contextlib.suppress(ValueError):
         for each in texts:
+            if format_ == YAML and each.strip() == "{}":
+                each = "--- {}\n"  # a leading brace would make it JSON from now on
             result = mark + each.replace("\n", ending).encode()
             if len(result) > LARGEST:
                 raise AgentError(TOO_LARGE.replace("is larger", "would be larger"))

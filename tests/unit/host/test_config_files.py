@@ -119,6 +119,15 @@ def test_json_stays_json_under_any_name_and_an_empty_file_needs_a_format(tree):
     assert tree.text("/etc/empty") == '# nothing\nb = "x"\n'
 
 
+def test_yaml_that_loses_its_last_key_stays_yaml(tree):
+    """CFG-1."""
+    tree.put("/etc/a.yaml", "a: 1\n")
+    tree.apply(keys("/etc/a.yaml", remove=[["a"]]))
+    assert (yaml.safe_load(tree.text("/etc/a.yaml")), tree.text("/etc/a.yaml")[0]) == ({}, "-")
+    tree.apply({})
+    assert tree.text("/etc/a.yaml") == "a: 1\n"
+
+
 def test_the_undo_keeps_a_comment_that_others_added(tree):
     """CFG-1."""
     tree.put("/etc/a.toml", "a = 1\n")
