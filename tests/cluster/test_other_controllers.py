@@ -126,7 +126,7 @@ async def test_a_halted_nodewright_that_is_restored_without_owners_can_be_rolled
     path = CONTROLLER_REVISION.path(namespace=NAMESPACE)
     listed = json.loads(await asyncio.to_thread(s.stage.cluster.kubectl, "get", "--raw", path))["items"]
     own = [each["metadata"] for each in listed if each["metadata"]["labels"][f"{KEY}/name"] == s.name]
-    assert [each["ownerReferences"][0]["uid"] for each in own] == [s.cr().uid] * 2
+    assert [each["ownerReferences"][0]["uid"] for each in own] == [s.cr().metadata.uid] * 2
 
 
 @scenario(within=300)
