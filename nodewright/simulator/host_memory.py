@@ -5,8 +5,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from nodewright.agent.declared.config_files import Document, Key, shown
+from nodewright.agent.declared.containerd import Configuration
 from nodewright.agent.declared.item import Item
 from nodewright.agent.declared.kinds import items_of
+from nodewright.agent.declared.kubelet import Thresholds
+from nodewright.agent.declared.rewrites import Copies
 from nodewright.agent.declared.values import Value
 from nodewright.agent.report import Change
 from nodewright.api.host import Host
@@ -15,6 +19,8 @@ from nodewright.workloads.identity import cached_per_object
 Place = tuple[str, str, str]
 """A NodeWright, a package and a node."""
 ORIGINAL: Final = "the original"
+_AUXILIARY: Final = (Document, Copies, Thresholds, Configuration)
+"""The items that stand for no entry of the declaration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +57,8 @@ class HostMemory:
         for label, setting in wanted.items():
             if setting not in (own.get(label), others.get(label)):
                 before = own.get(label) or others.get(label)
-                shown = ORIGINAL if before is None else before.shown
-                changes.append(change_of(label, "different" if shown == setting.shown else shown, setting.shown))
+                old = ORIGINAL if before is None else before.shown
+                changes.append(change_of(label, "different" if old == setting.shown else old, setting.shown))
         removed = (label for label in own if label not in wanted and label not in others)
         return [*changes, *(change_of(label, own[label].shown, ORIGINAL) for label in removed)]
 
@@ -67,11 +73,14 @@ def settings_of(host: Host) -> Mapping[str, Setting]:
     """Return the entries of a valid declaration by the agent's labels, such as `sysctls[vm.swappiness]`."""
     grouped = defaultdict[str, list[Item]](list)
     for item in items_of(host.declaration):
-        grouped[item.label].append(item)
+        if not isinstance(item, _AUXILIARY):
+            grouped[item.label].append(item)
     return {label: Setting(tuple(items), _shown(items[0])) for label, items in grouped.items()}
 
 
 def _shown(item: Item) -> str:
     if isinstance(item, Value):
         return item.value
+    if isinstance(item, Key):
+        return shown(item.wanted)
     return item.target if item.label == "kernelArguments" else "as declared"

@@ -11,6 +11,8 @@ import yaml
 from nodewright.agent import programs
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host
+from nodewright.api.host import Host as Declared
+from nodewright.simulator.host_memory import HostMemory
 from tests.unit.host.test_commands import RECIPES, linted
 from tests.unit.host.test_killed import killed_at
 
@@ -318,3 +320,14 @@ def test_an_unknown_field_gets_a_warning_with_the_nearest_one(fields, nearest):
     """CFG-2."""
     output = linted(f"interrupt: {{type: reboot}}\nhost: {{kubelet: {{{fields}}}}}")[1]
     assert ("0 errors, 1 warning" in output, f"did you mean {nearest}?" in output) == (True, True), output
+
+
+def test_a_simulated_host_shows_each_field_and_key_with_its_value():
+    """CFG-2, INS-10."""
+    memory, place = HostMemory(), ("demo", "tuning", "node")
+    memory.write(place, Declared(kubelet={"maxPods": 200}))
+    wanted = {"kubelet": {"maxPods": 250}, "configFiles": [{"path": "/etc/containerd/config.toml", "remove": [["a"]]}]}
+    assert [(each.item, each.after) for each in memory.changes(place, Declared.from_json(json.dumps(wanted)))] == [
+        ("configFiles[/etc/containerd/config.toml][a]", "absent"),
+        ("kubelet[maxPods]", "250"),
+    ]
