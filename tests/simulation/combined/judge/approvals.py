@@ -10,7 +10,7 @@ class Approvals(Check):
         self._begun: dict[Rollout, dict[Host, float]] = {}
         """When each host began the current revision."""
         self._had_it: dict[Rollout, list[Host]] = {}
-        """The hosts that had the revision when it returned. A repair of drift does not make them canaries."""
+        """The hosts that had the revision when it returned, or needed no change. A repair makes them no canaries."""
         self._canaries: dict[Rollout, list[Host]] = {}
 
     def revised(self, rollout: Rollout) -> Problems:
@@ -26,6 +26,8 @@ class Approvals(Check):
         return ()
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
+        if change.was_right and not rollout.missing(host):
+            self._had_it[rollout].append(host)
         if change.was_right or host in self._had_it[rollout]:
             return ()
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
