@@ -1,4 +1,4 @@
-"""Finds the NodeWrights that another NodeWright's cordon and reboot do not concern (LIF-3).
+"""Finds the NodeWrights that another NodeWright's cordon, reboot or completion does not concern (LIF-3).
 
 Without this, each of these changes reconciles every NodeWright on the node, and the work grows quadratically.
 """
@@ -8,10 +8,11 @@ from typing import Final
 
 from nodewright.api import keys
 from nodewright.api.status import Status
-from nodewright.engine.rollout.predecessors import is_deleting, is_held, sort_key
+from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, is_held, selects, sort_key
 from nodewright.model.objects import Node
 from nodewright.model.pick import pick_of
 from nodewright.model.snapshot import CR
+from nodewright.model.wait import wait_of
 
 _OF_AN_INTERRUPT: Final = frozenset(
     f"node.kubernetes.io/{each}" for each in ("unschedulable", "not-ready", "unreachable")
@@ -35,6 +36,22 @@ def bystanders(old: Node, new: Node, crs: Collection[CR]) -> set[str]:
         if _status(cr, new) == Status.COMPLETE
         or (_status(cr, new) == Status.WAITING and working and min(working) < sort_key(cr))
     }
+
+
+def further_back(node: Node, crs: Collection[CR]) -> set[str]:
+    """Return the idle NodeWrights that still wait on the node for an earlier one, whichever has just completed."""
+    waiting = [cr for cr in crs if _status(cr, node) == Status.WAITING]
+    if len(waiting) < 2 or any(wait_of(cr.name, node).yields for cr in waiting):
+        return set()
+    first = next((cr for cr in sorted(waiting, key=sort_key) if _is_pending(cr, node)), None)
+    return {cr.name for cr in waiting if first is not None and sort_key(first) < sort_key(cr) and _is_idle(cr, node)}
+
+
+def _is_pending(cr: CR, node: Node) -> bool:
+    spec = cr.spec
+    if spec is None or is_held(cr) or is_deleting(cr):
+        return False
+    return selects(spec, node) and not complete_by_state(cr.name, spec, node)
 
 
 def _status(cr: CR, node: Node) -> str | None:

@@ -15,7 +15,7 @@ from nodewright.model.objects import (
 )
 from nodewright.model.snapshot import CR
 from nodewright.model.wait import wait_of
-from nodewright.operator.reconcile.bystanders import bystanders
+from nodewright.operator.reconcile.bystanders import bystanders, further_back
 
 _READY: Final = "Ready"
 
@@ -46,11 +46,11 @@ def _own_conditions(node: Node) -> set[tuple[str, str, str]]:
     }
 
 
-def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
+def concerned_by_change(change: Change[Node], crs: Collection[CR], has_policies: bool = True) -> list[str]:
     """Return the NodeWrights that a change of a node affects.
 
     Most changes are progress updates, which a NodeWright writes about ten times per node. Such an update usually
-    affects only the NodeWright that wrote it.
+    affects only the NodeWright that wrote it. Under a MaintenancePolicy, it also matters which predecessor is at work.
     """
     if not node_matters(change):
         return []
@@ -63,7 +63,7 @@ def concerned_by_change(change: Change[Node], crs: Collection[CR]) -> list[str]:
         if change.old is not None and change.new is not None and not has_barrier:
             concerned -= bystanders(change.old, change.new, crs)
         return sorted(concerned)
-    return sorted({*known, *(name for cr in known.values() for name in _freed_or_held(cr, change, crs))})
+    return sorted({*known, *(name for cr in known.values() for name in _freed_or_held(cr, change, crs, has_policies))})
 
 
 def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list[str]:
@@ -163,7 +163,7 @@ def _apart_from_records(node: Node) -> Hashable:
     return (labels, node.status.node_info, ready)
 
 
-def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> Iterable[str]:
+def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR], has_policies: bool) -> Iterable[str]:
     """Return the NodeWrights to reconcile after the NodeWright `recorder` has updated its progress on the node.
 
     Other NodeWrights are affected if `recorder` has just completed on the node, or is no longer complete there (ROL-17,
@@ -182,6 +182,8 @@ def _freed_or_held(recorder: CR, change: Change[Node], crs: Collection[CR]) -> I
     if spec.sequencing is Sequencing.ALL or spec.runtime_required:
         return concerned_by_node(new, crs)
     concerned = concerned_by_node(new, crs)
+    if not has_policies and complete_by_state(recorder.name, spec, new):
+        concerned -= further_back(new, crs)
     return (
         cr.name
         for cr in crs

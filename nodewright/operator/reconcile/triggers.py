@@ -163,7 +163,7 @@ def _now_or_soon(controller: Controller, change: Change[Node], catalog: Catalog)
 
     If the change only records the start of a stage, return none and enqueue the affected NodeWrights with a delay.
     """
-    concerned = concerned_by_change(change, catalog.crs())
+    concerned = concerned_by_change(change, catalog.crs(), has_policies=bool(catalog.maintenance()))
     if not concerned or not stage_began(change):
         return concerned
     for name in concerned:

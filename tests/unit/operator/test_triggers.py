@@ -431,6 +431,22 @@ def test_a_cr_that_completes_on_a_node_concerns_those_that_are_not_complete_ther
     assert node_changes.concerned_by_change(Change(shared("a", "b"), shared("a")), CRS) == ["b", "c"]
 
 
+@pytest.mark.parametrize(
+    ("second", "has_policies", "woken"),
+    [
+        (working("b"), False, ["a", "b"]),
+        (working("b"), True, ["a", "b", "c"]),
+        (working("b", nodeSelectors={"matchLabels": {"role": "other"}}), False, ["a", "b", "c"]),
+        (working("b", priority=300), False, ["a", "c"]),
+    ],
+)
+def test_a_completion_wakes_only_the_next_of_those_that_wait(second: CR, has_policies: bool, woken: list[str]) -> None:
+    """LIF-3: otherwise the reconciles grow with the square of the NodeWrights on a node."""
+    waiting = {keys.status_key(name): "waiting" for name in "bc"}
+    change = Change(shared(annotations=waiting), shared("a", annotations=waiting))
+    assert node_changes.concerned_by_change(change, [CRS[0], second, CRS[2]], has_policies) == woken
+
+
 @pytest.mark.parametrize("order", [{"sequencing": "all"}, {"runtimeRequired": True}])
 def test_one_that_holds_others_everywhere_concerns_all_when_it_completes(order: dict[str, Any]) -> None:
     """ROL-17, RTR-1."""
