@@ -6,6 +6,8 @@ import os
 import re
 import subprocess
 import sys
+import zlib
+from itertools import groupby, islice
 from pathlib import Path
 
 import pytest
@@ -20,7 +22,9 @@ pytestmark = pytest.mark.timeout(2500)
 
 HERE = Path(__file__).parent
 SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "40"))
-SAMPLE = CELLS[::41]
+SCATTERED = sorted(CELLS, key=lambda name: (name.split("/")[1], zlib.crc32(name.encode())))
+SAMPLE = [name for _, cells in groupby(SCATTERED, key=lambda name: name.split("/")[1]) for name in islice(cells, 2)]
+"""Two events at each moment. `make test-all` plays every cell."""
 
 
 def play(*arguments: str) -> subprocess.CompletedProcess[str]:
