@@ -20,6 +20,7 @@ from nodewright.engine.deletion.leftovers import homeless_jobs, leavers, leaving
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.health.review import review_rollout
 from nodewright.engine.history.plan import plan_history
+from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.predecessors import Turn, complete_by_state, is_deleting
 from nodewright.engine.status.rollback import is_unannounced
 from nodewright.engine.status.unreadable import plan_unreadable
@@ -97,6 +98,9 @@ class Engine:
             revision=context.revision,
             health=review,
             undecided=cache.inspections.undecided,
+            cohorts=batches.cohorts,
+            layout=batches.layout if isinstance(batches.layout, Layout) else None,
+            rollout=batches.common.rollout,
         )
         holds = apply_constraints(situation)
 

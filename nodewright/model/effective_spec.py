@@ -3,7 +3,7 @@
 This is the only place that does so. The operator, admission and the plugin all call `with_rollback`.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -12,39 +12,54 @@ from nodewright.api.inspection import DriftMode, InterruptPolicy
 from nodewright.api.nodewright import NodeWrightSpec, Package, parse_nodewright_spec
 from nodewright.api.shape import Fault, entry
 from nodewright.api.validation import validate_nodewright
-from nodewright.model.revisions import Packages, Revision, packages_of
-from nodewright.model.rollback import Request, Rollback, is_lower, request_of
+from nodewright.model.not_undone import limits_of
+from nodewright.model.revisions import Packages, Revision, empty_fields, owned_by, packages_of, with_empty
+from nodewright.model.rollback import Request, Rollback, digests_after, is_lower, request_of
 from nodewright.model.snapshot import CR
+from nodewright.model.withdrawn import withdrawn_packages
 
 
 def with_rollback(cr: CR, revisions: Iterable[Revision]) -> CR:
     """Return the NodeWright with its effective spec. If a rollback is impossible, it has no spec and says why."""
-    if keys.ROLLBACK not in cr.meta.annotations or cr.spec is None:
+    if cr.spec is None:
         return cr
+    stored = list(revisions)
+    own = owned_by(cr.meta, stored) if cr.meta.uid else stored  # admission knows no UID
+    effective = _substitute(cr, cr.spec, stored, own) if keys.ROLLBACK in cr.meta.annotations else cr
+    withdrawn = withdrawn_packages(cr.spec, own, request_of(cr.meta), effective.rollback)
+    return replace(effective, withdrawn=withdrawn) if withdrawn else effective
+
+
+def _substitute(cr: CR, applied: NodeWrightSpec, stored: Sequence[Revision], own: Sequence[Revision]) -> CR:
     if (request := request_of(cr.meta)) is None:
         return _held(cr, "is not a readable request")
-    written = packages_of(cr.spec)
+    written = packages_of(applied)
     request = request.without_edited(written)
     if not request.packages:
         return cr
-    target = min((each for each in revisions if each.digest == request.digest), key=lambda r: r.problem, default=None)
-    if target is None or target.problem:
+    found = (each for each in (*own, *stored) if each.digest == request.digest)
+    if (target := min(found, key=lambda each: each.problem, default=None)) is None or target.problem:
         problem = "is missing, or ControllerRevisions cannot be listed" if target is None else target.problem
         return _held(cr, f"asks for revision {request.target}, which {problem}")
-    earlier = target.packages()
+    earlier, empty = target.packages(), empty_fields(applied)
+    request = request.with_differences(written, earlier)
     is_whole = all(written.get(name) == earlier.get(name) for name in {*written, *earlier} - request.packages.keys())
-    packages = _substituted(written, earlier, request)
+    # An earlier release did not record these fields. They only turn on reports, so the spec's are the best guess.
+    wanted = with_empty(earlier, empty if target.record.empty is None else target.record.empty)
+    packages = _substituted(with_empty(written, empty), wanted, request)
     waived = {"approve_after"} if any(map(_repairs, packages.values())) else {"approve_after", "soak"}  # RBK-5
-    spec = _parsed(cr.spec, packages, waived if is_whole else set())
+    spec = _parsed(applied, packages, waived if is_whole and not request.resumes else set())
     if isinstance(spec, list):
         return _held(cr, f"asks for revision {request.target}, which gives an invalid spec ({spec[0]})")
-    withdrawn = {name: each for name, each in cr.spec.packages.items() if name in request.packages}
+    withdrawn = {name: each for name, each in applied.packages.items() if name in request.packages}
     downgrades = {
         name: spec.packages[name].version
         for name, each in withdrawn.items()
         if each.uninstall.enabled and is_lower(spec.packages[name].version, each.version)
     }
-    rollback = Rollback(request, cr.spec, is_whole, downgrades, tuple(_limits(withdrawn, spec.packages, downgrades)))
+    ran = {name: each for name, each in withdrawn.items() if request.ran is None or name in request.ran}
+    limits, digests = tuple(limits_of(ran, spec.packages, downgrades)), digests_after(target, own, written)
+    rollback = Rollback(request, applied, is_whole, downgrades, limits, digests, tuple(request.edited(written)))
     spec = spec if request.ended else _with_config_interrupts(spec, withdrawn)
     return replace(cr, spec=spec, faults=(), rollback=rollback)
 
@@ -110,27 +125,3 @@ def _parsed(written: NodeWrightSpec, packages: Packages, waived: set[str]) -> No
         return parts
     spec = written.model_copy(update={"packages": parts.packages, "health": parts.health})
     return validate_nodewright(spec) or spec
-
-
-def _limits(
-    withdrawn: Mapping[str, Package], packages: Mapping[str, Package], downgrades: Collection[str]
-) -> Iterator[str]:
-    for name, theirs in withdrawn.items():
-        own = packages.get(name)
-        if own is None:
-            yield f"package {name} stays where it ran, because it has no uninstall.enabled"
-        elif theirs.host is not None:
-            yield from _host_limits(name, theirs, own)
-        elif own.version != theirs.version and name not in downgrades:
-            yield f"package {name} {own.version} is applied over {theirs.version}, which is not uninstalled"
-        elif own.version == theirs.version and (own.image_reference, own.env) != (theirs.image_reference, theirs.env):
-            yield f"package {name} has the same version, so stages that ran with the other image or env do not rerun"
-
-
-def _host_limits(name: str, withdrawn: Package, target: Package) -> Iterator[str]:
-    before = target.host.declaration if target.host is not None and not target.uninstall.apply else {}
-    after = withdrawn.host.declaration if withdrawn.host is not None else {}
-    if any(each not in before.get("scripts", ()) and not each.get("undo") for each in after.get("scripts", ())):
-        yield f"package {name} has a new or changed script without undo"
-    if any(each not in before.get("osPackages", ()) for each in after.get("osPackages", ())):
-        yield f"the OS packages of package {name} stay as they are, unless the target declares them"

@@ -54,7 +54,7 @@ class Origin(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     marks: tuple[str, ...] | None = None
 
 
-class Batches(msgspec.Struct, frozen=True, gc=False):
+class Batches(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """Counts the batches of a compartment that changed at least one node.
 
     `last` identifies the most recent of these batches, as (rollout number, batch number).
@@ -62,6 +62,8 @@ class Batches(msgspec.Struct, frozen=True, gc=False):
 
     count: int = 0
     last: tuple[int, int] = (0, 0)
+    spared: bool = False
+    """None of these batches had an interrupt (INS-7)."""
 
 
 class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):

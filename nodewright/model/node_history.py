@@ -39,6 +39,8 @@ class NodeChange(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     accepted_by: str = ""
     boot_id: str = ""
     """Kept only until the change has ended."""
+    taints: tuple[str, ...] | None = None
+    """Set if the change undoes a withdrawn one: the keys of the taints that the node had when it began (RBK-5)."""
 
 
 _decoder = msgspec.json.Decoder(tuple[NodeChange, ...])

@@ -44,6 +44,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     interrupt_needed: bool | None = None  # False: it runs undrained; True: its stage asked for the interrupt (INS-8)
     repair_except: tuple[str, ...] | None = None  # set in a repair: the items that it leaves (INS-6)
     other: tuple[tuple[str, bytes], ...] = ()
+    undo_interrupt: msgspec.Raw | None = None  # the interrupt of a withdrawn change that this entry undoes (RBK-4)
     unconfirmed: str = ""  # identifies a change that the host reverts unless a pod confirms it (RVT-3)
     reverted: str = ""  # what the host has reverted, and why (RVT-6)
 
@@ -99,7 +100,7 @@ _EMPTY: NodeState = {}
 _KNOWN = frozenset({
     "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
     "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
-    "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept", "unconfirmed", "reverted",
+    "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept", "undoInterrupt", "unconfirmed", "reverted",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -110,6 +111,7 @@ _PROGRESS: Final = (
     "generation",
     "configKeys",
     "upgradePending",
+    "undoInterrupt",
 )
 """The fields of an entry that an uninstall changes."""
 DEEPEST: Final = 32
@@ -192,6 +194,7 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
             repair_except=_texts(known, "repairExcept") if "repairExcept" in known else None,
             unconfirmed=_text(known, "unconfirmed"),
             reverted=_text(known, "reverted"),
+            undo_interrupt=fields["undoInterrupt"] if "undoInterrupt" in known else None,
             other=tuple((k, bytes(v)) for k, v in fields.items() if k not in _KNOWN),
         )
     except ValueError as error:
@@ -274,6 +277,8 @@ def to_fields(entry: Entry) -> dict[str, object]:
         fields["unconfirmed"] = entry.unconfirmed
     if entry.reverted:
         fields["reverted"] = entry.reverted
+    if entry.undo_interrupt is not None:
+        fields["undoInterrupt"] = entry.undo_interrupt
     for key, raw in entry.other:
         fields[key] = msgspec.Raw(raw)
     return fields

@@ -76,6 +76,8 @@ class Pick(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
     """The node repeats a revision that it has already run, so it does not count as another batch (GUA-5)."""
     overtook: tuple[str, ...] = ()
     """The nodes that had lost their slots when this one took its own. They could not be written (ROL-20a)."""
+    interrupted: bool | None = None
+    """Whether a stage ran under a cordon. Recorded once a stage begins, if the NodeWright inspects hosts (INS-7)."""
 
     @property
     def is_open(self) -> bool:
@@ -141,7 +143,9 @@ def after(number: int) -> int:
 def completed(pick: Pick) -> Pick:
     """Return the batch assignment with `completed` set, without what only a node in progress needs (ROL-13)."""
     kept = Pick(pick.rollout, pick.batch, pick.compartment, pick.order, pick.time, completed=True)
-    return msgspec.structs.replace(kept, new=pick.new, unconfirmed=pick.unconfirmed, retry=pick.retry)
+    return msgspec.structs.replace(
+        kept, new=pick.new, unconfirmed=pick.unconfirmed, retry=pick.retry, interrupted=pick.interrupted
+    )
 
 
 def dump(pick: Pick) -> str:

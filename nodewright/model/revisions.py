@@ -75,6 +75,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """The NodeWright's annotation `kubernetes.io/change-cause`, as of the last time that the revision was current."""
     empty: dict[str, tuple[str, ...]] | None = None
     """By package, the fields that are set and have only defaults. The digest omits them. None if unknown."""
+    failed: tuple[str, ...] = ()
+    """The packages that may have caused its halt (RBK-3)."""
 
 
 class _Data(msgspec.Struct, rename="camel"):

@@ -24,6 +24,7 @@ from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
 from nodewright.model.revisions import Revision
 from nodewright.model.rollback import Rollback
+from nodewright.model.withdrawn import Withdrawn
 from nodewright.model.write_key import WriteKey
 
 
@@ -45,6 +46,8 @@ class CR:
     """The readable part of a spec with type errors. It is used only to find what a deletion must uninstall."""
     rollback: Rollback | None = None
     """If set, `spec` has the packages of the rollback's target (RBK-3)."""
+    withdrawn: Withdrawn = field(default_factory=dict)
+    """The withdrawn forms of each package, whose interrupts are needed to undo them (RBK-4)."""
 
     @property
     def name(self) -> str:

@@ -20,11 +20,13 @@ from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.manifests.reader import ManifestError, Manifests
 from nodewright.model.maintenance import nodes_that_go_together
-from nodewright.model.objects import Node
+from nodewright.model.objects import Node, ObjectMeta
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
+from nodewright.model.revisions import Revision
+from nodewright.model.snapshot import CR
 from nodewright.simulator.durations import Durations
-from nodewright.simulator.embedded_cluster import NODEWRIGHT, EmbeddedCluster
+from nodewright.simulator.embedded_cluster import CONTROLLER_REVISION, NODEWRIGHT, EmbeddedCluster
 from nodewright.simulator.health_rules import HealthRule
 from nodewright.simulator.later_manifests import Applying, Later
 from nodewright.simulator.limits import LONGEST_WAIT, check_waits
@@ -40,6 +42,7 @@ from nodewright.simulator.simulated_operator import real_operator
 from nodewright.simulator.simulated_warnings import AdmissionWarnings
 from nodewright.simulator.simulated_workloads import SimulatedWorkloads
 from nodewright.simulator.timeline import Batch, Saying, Span, Timeline, TimelineLedger
+from nodewright.workloads.claims import owner_reference
 
 LOOK_SECONDS: Final = 5.0
 """How often the simulation checks whether it should end, in virtual seconds."""
@@ -97,6 +100,8 @@ class Request:
     is_reviewed: bool = False
     """Whether the caller has already shown the admission warnings about `manifests`."""
     neighbour_rules: Sequence[NeighbourRule] = ()
+    revisions: Mapping[str, Sequence[Revision]] = field(default_factory=dict)
+    """The stored revisions of each NodeWright in the real cluster, so that a rollback continues."""
 
     @property
     def all_manifests(self) -> list[Manifests]:
@@ -285,11 +290,21 @@ class _Simulation:
             kept = ("name", "labels", "annotations")
             item["metadata"] = {key: item["metadata"][key] for key in kept if item["metadata"].get(key) is not None}
             try:
-                self._cluster.load(item)
+                stored = self._cluster.load(item)
+                if document.kind == keys.NODEWRIGHT_KIND:
+                    self._load_revisions(msgspec.convert(stored["metadata"], ObjectMeta))
             except RefusalError as refusal:
                 raise ManifestError(document.told("", f"the API server would reject it: {refusal}")) from refusal
             if document.kind == keys.NODEWRIGHT_KIND and document.name in self._request.statuses:
                 self._load_status(document.name, self._request.statuses[document.name])
+
+    def _load_revisions(self, owner: ObjectMeta) -> None:
+        for each in self._request.revisions.get(owner.name, ()):
+            meta, data = each.metadata, msgspec.json.decode(each.data)
+            metadata = {"name": meta.name, "labels": meta.labels, "annotations": meta.annotations}
+            place = {"namespace": self._cluster.namespace, "ownerReferences": [owner_reference(CR(owner, None))]}
+            kind = {"apiVersion": "apps/v1", "kind": CONTROLLER_REVISION.kind}
+            self._cluster.load({**kind, "metadata": metadata | place, "revision": each.revision, "data": data})
 
     def _load_status(self, name: str, status: Mapping[str, Any]) -> None:
         known = {key: value for key, value in status.items() if key != "observedGeneration"}  # generations restart at 1

@@ -5,10 +5,11 @@ follow. Kubernetes uses the first toleration that matches a taint. So if the use
 does, the default is omitted and the user's `tolerationSeconds` applies.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from nodewright.api.tolerations import EFFECTS, EQUAL, EXISTS, NO_EXECUTE, NO_SCHEDULE, Toleration
+from nodewright.model.objects import Taint
 from nodewright.model.snapshot import PlanSettings
 
 UNSCHEDULABLE: Final = "node.kubernetes.io/unschedulable"
@@ -31,6 +32,15 @@ def pod_tolerations(additional: Sequence[Toleration], settings: PlanSettings) ->
     for key in (NOT_READY, UNREACHABLE):
         defaults += _tolerate(key, (NO_EXECUTE,), additional)
     return defaults + [toleration.to_manifest() for toleration in additional]
+
+
+def tolerating(job: Mapping[str, Any], taints: Sequence[Taint]) -> dict[str, Any]:
+    """Return a copy of the Job whose pods also tolerate these taints (RBK-5)."""
+    spec = job["spec"]
+    pod = spec["template"]["spec"]
+    more = [{"key": each.key, "operator": EXISTS, "effect": each.effect} for each in taints]
+    template = {**spec["template"], "spec": {**pod, "tolerations": [*pod["tolerations"], *more]}}
+    return {**job, "spec": {**spec, "template": template}}
 
 
 def _tolerate(key: str, effects: Sequence[str], additional: Sequence[Toleration]) -> list[dict[str, Any]]:

@@ -1,6 +1,6 @@
 """`rollback NAME`: shows what a rollback would run, asks, and sets the annotation that starts it (RBK-3)."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 import msgspec
@@ -10,15 +10,17 @@ from nodewright.cli.cluster import changes
 from nodewright.cli.cluster.found import Known, editable
 from nodewright.cli.cluster.revisions import author, revisions_of
 from nodewright.cli.cluster.session import Session
-from nodewright.cli.cluster.view import look
+from nodewright.cli.cluster.view import Sight, look
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.preview.field_changes import package_changes
 from nodewright.cli.preview.rollback_holds import what_holds
 from nodewright.cli.preview.rollback_steps import rollback_steps
+from nodewright.engine.history.requests import with_what_ran
 from nodewright.model.effective_spec import with_rollback
-from nodewright.model.objects import NodeWrightObject
-from nodewright.model.revisions import Revision, empty_fields, last_good, owned_by, packages_of, with_empty
+from nodewright.model.objects import Node, NodeWrightObject
+from nodewright.model.revisions import Revision, empty_fields, owned_by, packages_of, with_empty
 from nodewright.model.rollback import Request, annotations_for, count_of, request_of
+from nodewright.model.rollback_target import default_target
 from nodewright.model.snapshot import CR
 from nodewright.words import counted, shortened
 from nodewright.workloads.revisions import packages_digest
@@ -31,16 +33,20 @@ async def start(session: Session, name: str, to: int | None, *, yes: bool) -> in
     if meta.deletion_timestamp is not None:
         raise CommandFailed(f'NodeWright "{name}" is being deleted; see: kubectl nodewright explain {name}')
     revisions = owned_by(meta, await revisions_of(session, meta))
-    target, by = _target(cr, revisions, to), await author(session)
+    sight = await look(session, name)
+    nodes = list(sight.stores.nodes.values())
+    target, by = _target(cr, revisions, to, nodes), await author(session)
     request = Request.of(_number(cr, revisions), packages_of(cr.spec), target, time=by.time, user=by.user)
-    if (present := request_of(meta)) and (present.digest, present.packages) == (request.digest, request.packages):
+    request = with_what_ran(request, name, cr.spec, revisions, nodes)
+    present = (stored := request_of(meta)) and stored.without_edited(packages_of(cr.spec))
+    if present and (present.digest, present.packages.keys()) == (request.digest, request.packages.keys()):
         session.printer.note(f'NodeWright "{name}" is already rolled back to revision {target.revision}')
         return await changes.carry_out(session, [], question=None, yes=yes)
     values = annotations_for(meta, request)
     after = with_rollback(CR(msgspec.structs.replace(meta, annotations=meta.annotations | values), cr.spec), revisions)
     if after.rollback is None:
         raise CommandFailed(f'NodeWright "{name}": the rollback {after.faults[0].message.rpartition("; ")[0]}')
-    details = await _preview(session, after, target)
+    details = _preview(session, sight, after, target)
     effect = f"revision {request.source} is withdrawn"
     change = replace(_change(cr.object, values, f"rolled back to revision {request.target}", effect), details=details)
     question = f"Roll back {name} from revision {request.source} to revision {request.target}?"
@@ -64,11 +70,14 @@ def _number(cr: Known, revisions: list[Revision]) -> int:
     return numbers.get(packages_digest(cr.spec), max(numbers.values()) + 1)
 
 
-def _target(cr: Known, revisions: list[Revision], to: int | None) -> Revision:
+def _target(cr: Known, revisions: list[Revision], to: int | None, nodes: Sequence[Node]) -> Revision:
     current, choose = packages_digest(cr.spec), f"choose one with --to from: kubectl nodewright history {cr.name}"
-    target = last_good(revisions, other_than=current) if to is None else {r.revision: r for r in revisions}.get(to)
+    if to is None:
+        target = default_target(cr.name, revisions, packages_of(cr.spec), nodes)
+    else:
+        target = next((each for each in revisions if each.revision == to), None)
     if target is None:
-        missing = "no earlier good revision" if to is None else f"no stored revision {to}"
+        missing = "no earlier good revision that would run anything" if to is None else f"no stored revision {to}"
         raise CommandFailed(f'NodeWright "{cr.name}" has {missing}; apply a fixed manifest, or {choose}')
     subject = f'revision {target.revision} of NodeWright "{cr.name}"'
     if target.digest == current:
@@ -78,11 +87,10 @@ def _target(cr: Known, revisions: list[Revision], to: int | None) -> Revision:
     return target
 
 
-async def _preview(session: Session, after: CR, target: Revision) -> dict[str, object]:
+def _preview(session: Session, sight: Sight, after: CR, target: Revision) -> dict[str, object]:
     """Print what will run, and return it for `-o json`."""
     assert after.rollback is not None
     printer, request, written = session.printer, after.rollback.request, after.rollback.written
-    sight = await look(session, after.name)
     steps = rollback_steps(sight, after)
     say = printer.prose if session.flags.output.is_for_people else printer.note
     say(f"{after.name}: revision {request.source} → {request.target}{'' if steps else '; no stage runs on any node'}")
@@ -97,7 +105,7 @@ async def _preview(session: Session, after: CR, target: Revision) -> dict[str, o
     for limit in after.rollback.limits:
         say(f"  Not undone: {limit}")
     if not target.record.good:
-        printer.note(f"Warning: revision {request.target} is not known to be good, and gets no soak or approval")
+        printer.note(f"Warning: revision {request.target} has not completed, so it rolls out with soak and approvals")
     held = list(what_holds(sight, after, {node for nodes in steps.values() for node in nodes}))
     for text in held:
         printer.note(f"Warning: {text}")

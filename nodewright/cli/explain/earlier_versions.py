@@ -12,10 +12,10 @@ from nodewright.model.node_state import Entry, Malformed, State
 from nodewright.model.objects import Node
 from nodewright.model.plan import Plan
 from nodewright.model.reason import Code
-from nodewright.model.revisions import Revision, last_good, owned_by
+from nodewright.model.revisions import Revision, owned_by, packages_of
+from nodewright.model.rollback_target import default_target
 from nodewright.model.snapshot import CR
 from nodewright.words import counted
-from nodewright.workloads.revisions import packages_digest
 
 EARLIER_VERSIONS: Final = "EarlierVersions"
 _SHOWN: Final = 3
@@ -26,11 +26,11 @@ def earlier_versions(cr: CR, plan: Plan, revisions: Iterable[Revision] = ()) -> 
 
     The result is empty unless the rollout is halted.
     """
-    if plan.health is None or not plan.health.halted or (cr.rollback is not None and cr.rollback.is_whole):
+    if plan.health is None or not plan.health.halted or _is_last_resort(cr):
         return {}
     waiting = (each for each in plan.outcomes.values() if each.reason and each.reason.code is Code.TOO_MANY_FAILURES)
     found = Counter(_installed(cr, each.plan.node) for each in waiting)
-    rollback = _rollback(cr, revisions)
+    rollback = _rollback(cr, revisions, [each.plan.node for each in plan.outcomes.values()])
     if not found:
         return {EARLIER_VERSIONS: f"to roll back, {rollback}"} if rollback else {}
     texts = [
@@ -40,12 +40,17 @@ def earlier_versions(cr: CR, plan: Plan, revisions: Iterable[Revision] = ()) -> 
     return {EARLIER_VERSIONS: f"the nodes that this rollout has not changed still have {'; '.join(texts)}{back}"}
 
 
-def _rollback(cr: CR, revisions: Iterable[Revision]) -> str:
+def _is_last_resort(cr: CR) -> bool:
+    return cr.rollback is not None and cr.rollback.is_whole and not cr.rollback.request.resumes
+
+
+def _rollback(cr: CR, revisions: Iterable[Revision], nodes: Iterable[Node]) -> str:
     written = cr.spec if cr.rollback is None else cr.rollback.written
-    target = last_good(owned_by(cr.meta, revisions), other_than=packages_digest(written)) if written else None
-    if target is None or target.problem:
+    target = default_target(cr.name, owned_by(cr.meta, revisions), packages_of(written), nodes) if written else None
+    if target is None or target.problem or (cr.rollback and cr.rollback.request.digest == target.digest):
         return ""
-    return f"return to the good revision {target.revision} with: kubectl nodewright rollback {cr.name}"
+    which = "the good revision" if target.record.good else "revision"
+    return f"return to {which} {target.revision} with: kubectl nodewright rollback {cr.name}"
 
 
 def _way_back(cr: CR) -> str:

@@ -15,9 +15,6 @@ import typer
 
 from controller_runtime.transport import Resource
 from nodewright.api import keys
-from nodewright.api.nodewright import config_key_matches
-from nodewright.cli.cluster.found import known
-from nodewright.cli.cluster.revisions import in_effect
 from nodewright.cli.cluster.session import Session, run
 from nodewright.cli.cluster.view import listed
 from nodewright.cli.failure import INTERRUPTED, CommandFailed
@@ -31,7 +28,7 @@ from nodewright.cli.preview.plan_text import print_foreseen
 from nodewright.cli.simulate import play_before, start_now
 from nodewright.manifests.reader import Document, ManifestError, check_documents, documents_in
 from nodewright.model.objects import NodeWrightObject
-from nodewright.model.revisions import packages_of
+from nodewright.model.revisions import Revision, owned_by
 from nodewright.operator.caches import api_resources as resources
 from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.durations import Durations
@@ -80,7 +77,7 @@ def show(flags: Flags, files: Sequence[str], durations: Durations | None = None)
     elif flags.output is not Output.NAME:
         print_summary(PlainConsole(), played.outcome, wall=wall)
     own = {each.name for each in foreseen}
-    if not all(set(cr.counts) == {"complete"} for cr in played.outcome.crs if cr.name in own):
+    if not all(set(cr.counts) == {"complete"} and not cr.is_rolled_back for cr in played.outcome.crs if cr.name in own):
         raise typer.Exit(1)
 
 
@@ -92,31 +89,18 @@ async def _request(session: Session, documents: Sequence[Document]) -> Request:
         raise CommandFailed(f"the cluster {error}") from None
     statuses: dict[str, Mapping[str, Any]] = {}
     documents = [*documents, *await _others(session, documents, statuses)]
-    manifests = check_documents([await _in_effect(session, each) for each in documents])
+    manifests = check_documents(documents)
     pods = await _pods(session, nodes)
-    return Request(manifests=manifests, nodes=nodes, pods=pods, statuses=statuses, start=start_now([manifests]))
+    request = Request(manifests=manifests, nodes=nodes, pods=pods, statuses=statuses, start=start_now([manifests]))
+    return replace(request, revisions=await _revisions(session))
 
 
-async def _in_effect(session: Session, document: Document) -> Document:
-    """Replace a rollback with its packages, since the simulated cluster has no stored revisions."""
-    metadata = document.fields["metadata"]
-    if document.kind != keys.NODEWRIGHT_KIND or keys.ROLLBACK not in (metadata.get("annotations") or ()):
-        return document
-    cr = await in_effect(session, known(msgspec.json.decode(json.dumps(document.fields), type=NodeWrightObject)))
-    packages = {name: _with_own_interrupts(each) for name, each in packages_of(cr.spec).items()}
-    session.printer.note(f"NodeWright {document.name}: its rollback is simulated as an ordinary edit")
-    annotations = {key: text for key, text in metadata["annotations"].items() if key != keys.ROLLBACK}
-    spec = {**document.fields["spec"], "packages": packages}
-    return replace(
-        document, fields={**document.fields, "metadata": metadata | {"annotations": annotations}, "spec": spec}
-    )
-
-
-def _with_own_interrupts(package: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Leave out the `configInterrupts` of withdrawn keys, which a manifest cannot have."""
-    interrupts, files = package.get("configInterrupts", {}), package.get("configMap", ())
-    kept = {key: each for key, each in interrupts.items() if any(config_key_matches(key, name) for name in files)}
-    return {**package, "configInterrupts": kept} if interrupts else package
+async def _revisions(session: Session) -> dict[str, list[Revision]]:
+    """Return the stored revisions by NodeWright. A rollback takes its packages from them (RBK-3)."""
+    raws = await listed(session, resources.CONTROLLER_REVISION, within=await session.namespace(), label=keys.LABEL_NAME)
+    stored = [msgspec.json.decode(raw, type=Revision) for raw in raws]
+    crs = await session.list(resources.NODEWRIGHT, NodeWrightObject)
+    return {each.metadata.name: owned_by(each.metadata, stored) for each in crs}
 
 
 async def _pods(session: Session, nodes: MadeNodes) -> MadePods:

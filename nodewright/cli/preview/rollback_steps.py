@@ -10,6 +10,7 @@ from nodewright.cli.cluster.view import Sight
 from nodewright.cli.preview.package_steps import Step, steps_of
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config, is_of_other_config
 from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.node.undoing import follow_undos
 from nodewright.model.node_state import NodeState, State
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.snapshot import CR, UNKNOWN_AGENT_IMAGE, PlanSettings
@@ -35,7 +36,9 @@ def effect_on_rollback(before: CR | None, after: CR) -> str:
     if after.rollback is not None:
         request = after.rollback.request
         packages = ", ".join(sorted(request.packages))
-        return f"the rollback to revision {request.target} stays in effect and overrides this manifest for: {packages}"
+        text = f"the rollback to revision {request.target} stays in effect and overrides this manifest for: {packages}"
+        way_out = f"to roll out the withdrawn packages, run: kubectl nodewright rollback {after.name} --cancel"
+        return f"{text}; {after.rollback.about_edits(after.name) or way_out}"
     return "this manifest ends the rollback" if before is not None and before.rollback is not None else ""
 
 
@@ -47,7 +50,7 @@ def _with_config(scope: Scope, entries: NodeState) -> NodeState:
         entry, digest = entries.get(f"{name}|{package.version}"), config_digest(wanted)
         changed = tuple(key for key in {*wanted, *withdrawn} if wanted.get(key) != withdrawn.get(key))
         configs[name] = ConfigTarget(digest, keys=changed if entry and is_of_other_config(entry, digest) else ())
-    return follow_config(scope, entries, configs, ignored=False)
+    return follow_undos(scope, follow_config(scope, entries, configs, ignored=False))
 
 
 def _steps(scope: Scope, outcome: NodeOutcome) -> list[Step]:

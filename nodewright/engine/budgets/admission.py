@@ -20,7 +20,7 @@ from nodewright.engine.budgets.room import Denial, Room, single
 from nodewright.engine.budgets.waits import Waits
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.pulls.state import IN_LINE
+from nodewright.engine.pulls.state import IN_LINE, RETRIED
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
 from nodewright.engine.rollout.decisions import Decided
@@ -331,7 +331,10 @@ class Admission:
         holds = {
             name: reason
             for name, reason in self.turns.items()
-            if reason.code.startswith(_HOLDS_DOMAIN) or reason is IN_LINE or reason.nodewright
+            if reason.code.startswith(_HOLDS_DOMAIN)
+            or reason is IN_LINE
+            or reason.release == RETRIED
+            or reason.nodewright
         }
         for cohort in self._budgets.cohorts:
             traits = cohort.traits

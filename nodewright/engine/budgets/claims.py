@@ -12,11 +12,12 @@ from nodewright.engine.disruption.cordon import is_kept
 from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.if_needed import changes_undrained
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.rollout.predecessors import sort_key
 from nodewright.model.outcome import Mode
-from nodewright.model.pick import Claim
+from nodewright.model.pick import Claim, is_unfinished
 from nodewright.model.snapshot import Snapshot
 
 
@@ -25,7 +26,14 @@ def needs_claim(scope: Scope, node: NodeFacts) -> bool:
 
     This includes a node that was uncordoned before its `post-interrupt` stage finished.
     """
-    return node.cordon_begun or is_disruptive(scope, node)
+    return node.cordon_begun or is_disruptive(scope, node) or _skips_interrupt(node)
+
+
+def _skips_interrupt(node: NodeFacts) -> bool:
+    """A change whose interrupt is skipped can still break the node, so it counts until the node is proven (INS-7)."""
+    if is_unfinished(node.pick) and node.pick.claim is not None and node.pick.interrupted is False:
+        return not (node.complete or node.ignored)
+    return node.inspected is not None and changes_undrained(node.packages, node.inspected.findings)
 
 
 def new_claim(ledger: Ledger, name: str, time: str, group: int = 0) -> Claim:
@@ -95,6 +103,7 @@ def without_ended_claim(scope: Scope, mode: Mode, node: NodeFacts, decision: Dec
         ends = not is_kept(node, mode)
     else:
         is_left_alone = node.complete or node.ignored or node.malformed is not None or node.node.spec.unschedulable
+        is_left_alone &= not (node.ignored and pick.interrupted is False)
         ends = not is_left_alone and not needs_claim(scope, node)
     return (
         structs.replace(decision, pick=structs.replace(pick, claim=None))

@@ -110,4 +110,5 @@ class EngineCache:
 def _is_scope_of(scope: Scope, cr: CR) -> bool:
     meta = cr.meta
     current = (meta.uid, generation_of(meta), meta.deletion_timestamp is not None)
-    return scope.spec is cr.spec and (scope.uid, scope.generation, scope.deleting) == current
+    is_same = scope.spec is cr.spec and (scope.deleting or scope.withdrawn == cr.withdrawn)
+    return is_same and (scope.uid, scope.generation, scope.deleting) == current

@@ -11,6 +11,7 @@ from typing import Final
 
 from nodewright.engine.constraints import (
     busy_nodes,
+    canaries,
     devices,
     health,
     hooks,
@@ -40,6 +41,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     windows.hold,
     busy_nodes.hold,
     hooks.hold_refused,
+    canaries.hold,
     pulls.hold,
     inspections.hold,
     busy_nodes.await_pods,

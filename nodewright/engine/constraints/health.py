@@ -96,7 +96,7 @@ def _superseded(situation: Situation, review: Review) -> dict[str, Reason]:
 def _failed_first(situation: Situation, nodes: list[str]) -> Reason:
     return Reason(
         Code.FAILED_FIRST,
-        f"the nodes that halted the rollout get the new revision first: {shortened(nodes, _NAMES_SHOWN)}",
+        f"the nodes that halted the rollout get the edit first: {shortened(nodes, _NAMES_SHOWN)}",
         "those nodes pass their health checks, or are ignored",
         command=f"kubectl nodewright explain {situation.scope.name} {nodes[0]}",
     )
@@ -105,12 +105,11 @@ def _failed_first(situation: Situation, nodes: list[str]) -> Reason:
 def _halted(situation: Situation, review: Review) -> Reason:
     name, health = situation.scope.name, situation.scope.spec.health
     tolerated = health.max_failed if health is not None else 0
-    revision = review.record.revision
     if len(review.record.failed) <= tolerated:
         command = f"kubectl nodewright resume {name}"
         text = f"the rollout is halted: {len(review.record.lost)} nodes in a row were deleted before they had passed"
         return Reason(Code.TOO_MANY_FAILURES, text, f"you apply a fix, or run: {command}", command=command)
-    text = f"the rollout is halted: more nodes have failed at revision {revision} than maxFailed ({tolerated}) allows"
+    text = f"the rollout is halted: more nodes have failed than maxFailed ({tolerated}) allows"
     release = (
         "you apply a fixed version or configuration, the failed nodes recover or are ignored, or you raise maxFailed"
     )
@@ -157,10 +156,9 @@ def _recording(situation: Situation) -> Reason:
 
 
 def _approval(situation: Situation, review: Review) -> Reason:
-    revision, batch = review.record.revision, review.record.approval
     return Reason(
         Code.APPROVAL_REQUIRED,
-        f"batch {batch} of revision {revision} has finished and needs an approval",
+        f"batch {review.record.approval} has finished and needs an approval",
         f"the NodeWright has the annotation {keys.APPROVED}={review.record.request}",
         command=f"kubectl nodewright approve {situation.scope.name}",
         approval=review.record.request,

@@ -39,7 +39,7 @@ def hold(situation: Situation) -> Hold | None:
     is_recording = not waiting.keys().isdisjoint(situation.snapshot.busy)
     if not stale and not is_recording:
         return None
-    reason = _inspecting(situation)
+    reason = inspecting(situation, "checking whether the next hosts need the interrupt")
     held = dict.fromkeys(_slow(situation, stale), reason)
     due = situation.select(situation.holds.plus(Hold(nodes=held), situation.facts))
     wanted = [node.name for node in due if node.name in stale]
@@ -92,12 +92,13 @@ def _is_batch_denied(situation: Situation) -> bool:
     return any(call.hook.when is When.BEFORE_BATCH and each.verdict is not Verdict.ALLOWED for call, each in replies)
 
 
-def _inspecting(situation: Situation) -> Reason:
+def inspecting(situation: Situation, text: str) -> Reason:
+    """Return the reason of a node that waits for inspections."""
     scope = situation.scope
     selector = f"{keys.LABEL_NAME}={keys.label_value(scope.name)},{keys.LABEL_STAGE}={keys.INSPECT_STAGE}"
     return Reason(
         Code.INSPECTING,
-        "checking whether the next hosts need the interrupt; the node stays in service",
+        f"{text}; the node stays in service",
         "the inspections finish or time out. They start once no stage runs on the node",
         command=f"kubectl get pods -n {scope.settings.namespace} -o wide -l {selector}",
     )

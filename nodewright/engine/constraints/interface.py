@@ -1,6 +1,6 @@
 """The input and output types of a constraint."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -10,6 +10,8 @@ from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.pulls.state import Pulls
+from nodewright.engine.rollout.cohorts import Cohort
+from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.rollout.membership import membership_of
 from nodewright.engine.rollout.predecessors import Turn
@@ -140,6 +142,10 @@ class Situation:
     """
     undecided: AbstractSet[str] = frozenset()
     """The nodes whose interrupt depends on an inspection (INS-7)."""
+    cohorts: Iterable[Cohort] = ()
+    layout: Layout | None = None
+    """The compartments. None during a deletion, and while the DeploymentPolicy is unusable."""
+    rollout: int = 0
 
     def candidates(self) -> Sequence[NodeFacts]:
         """Return the nodes that will start now, in order, unless this constraint or a later one blocks them.

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from nodewright.engine.constraints.interface import Hold, Situation
-from nodewright.engine.disruption.disruptive import has_begun_disruption
+from nodewright.engine.disruption.disruptive import has_begun_disruption, undoes
 
 _POLL_SECONDS: Final = 10.0
 """How often a cordoned node checks the status of a `sequencing: all` predecessor, which triggers no reconcile."""
@@ -15,7 +15,7 @@ def hold(situation: Situation) -> Hold | None:
     """Block each node until the NodeWrights that run before this one are complete on that node.
 
     If one of these NodeWrights has `sequencing: all`, block every node until that NodeWright is complete on
-    all its nodes.
+    all its nodes. A rollback of one of them blocks all nodes but new ones and those of our own rollback (RBK-6).
     """
     turn = situation.turn
     if turn is None:
@@ -27,6 +27,10 @@ def hold(situation: Situation) -> Hold | None:
         claimed = {name for name in situation.claimed if name in facts and not facts[name].outcome}
         for name in claimed - turn.on(facts).keys() if claimed else ():
             del held[name]
+    for name, node in facts.items() if turn.rolled_back and barrier is None else ():
+        is_free = node.complete or node.awaits_health or node.may_be_new or undoes(situation.scope, node)
+        if not is_free and not (name in held and held[name].nodewright) and (reason := turn.behind_rollback(node.node)):
+            held[name] = reason
     give_back = {}
     cordoned = [node for name in held if (node := facts[name]).own_cordon and node.node.spec.unschedulable]
     for node in cordoned:

@@ -8,8 +8,8 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.workloads import Pacing
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.progress import seconds
-from nodewright.engine.pulls.state import IN_LINE, Pull, Pulls, read_pulls
+from nodewright.engine.pulls.state import IN_LINE, RETRIED, Pull, Pulls, read_pulls
+from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.reason import Code, Reason
 from nodewright.model.texts import shorten
 from nodewright.model.write_key import job_key
@@ -38,12 +38,12 @@ def hold(situation: Situation) -> Hold | None:
         in_line = {name: IN_LINE for name, each in pulls.items() if until is not None or not each.is_done}
         starting = (pulls[node.name] for node in due if node.name in in_line)
         held = in_line | {each.node.name: _pulling(situation, each) for each in starting} | held
-    failed = (last for each in pulls.values() if (last := each.result or each.stored) and last.failures)
-    stalls_at = min((seconds(last.since or last.time) + STALLS_AFTER for last in failed), default=0.0)
+    ends = [each.failing_since + STALLS_AFTER for each in pulls.values() if each.failure]
+    stalls_at = min(ends, default=0.0)
     return Hold(
         nodes=held,
         conditions=tuple(_conditions(held, stalls=stalls_at <= situation.now)),
-        ask_again_at=min((at for at in (until, stalls_at) if at and at > situation.now), default=None),
+        ask_again_at=min((at for at in (until, *ends) if at and at > situation.now), default=None),
         pulls=Pulls(pulls, before.nodes, may_start=before.everywhere is None),
     )
 
@@ -94,10 +94,14 @@ def _pulling(situation: Situation, pull: Pull) -> Reason:
 
 
 def _failed(situation: Situation, pull: Pull) -> Reason:
+    node, policies = pull.node, situation.snapshot.maintenance
+    is_awaited = situation.now < pull.failing_since + STALLS_AFTER
+    is_awaited = is_awaited and bool(nodes_that_go_together(policies, {node.name: node.node.metadata.labels}))
+    release = "a retry succeeds, for example after you fix the image, its version, the registry or the pull secret"
     return Reason(
         Code.IMAGE_PULL,
         f"{pull.failure}; the node stays in service",
-        "a retry succeeds, for example after you fix the image, its version, the registry or the pull secret",
+        RETRIED if is_awaited else release,
         command=f"kubectl edit nodewright {situation.scope.name}",
     )
 

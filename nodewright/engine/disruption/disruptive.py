@@ -5,6 +5,8 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import is_unverified
 from nodewright.engine.node.owed import owed_interrupts, runs_drained
 from nodewright.engine.node.progress import PackageFacts, Progress
+from nodewright.engine.node.undoing import began_withdrawn
+from nodewright.model.node_history import changes_of
 from nodewright.model.node_state import Stage, State
 
 
@@ -27,7 +29,22 @@ def is_rescued(scope: Scope, node: NodeFacts) -> bool:
     """Whether a rollback finds the node out of service, so that no window or hook holds it (RBK-5)."""
     if not scope.rolls_back or not node.node.spec.unschedulable:
         return False
-    return not node.own_cordon or has_begun_disruption(scope, node)
+    return undoes(scope, node) and (not node.own_cordon or has_begun_disruption(scope, node))
+
+
+def undoes(scope: Scope, node: NodeFacts) -> bool:
+    """Whether the node's work is a rollback, and not only what remains of a target that never completed (RBK-5)."""
+    if scope.rollback is None or not scope.rolls_back:
+        return False
+    return not scope.rollback.request.resumes or began_withdrawn(scope, changes_of(scope.name, node.node))
+
+
+def only_undoes(scope: Scope, node: NodeFacts) -> bool:
+    """Whether all of the node's work returns it from withdrawn packages, so that it needs no approval (RBK-5)."""
+    if scope.rollback is None or not undoes(scope, node):
+        return False
+    left = (each.name for each in node.packages if each.progress not in (Progress.COMPLETE, Progress.AWAY))
+    return all(name in scope.rollback.request.packages for name in left)
 
 
 def _is_disruptive(scope: Scope, facts: PackageFacts) -> bool:

@@ -1,7 +1,7 @@
 """Counts finished batches, and records which of them an approval covers (HLT-9, GUA-5)."""
 
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from itertools import count
 from typing import Final
 
@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.api.health import Health
+from nodewright.engine.disruption.disruptive import only_undoes
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.rollout.cohorts import Cohorts
+from nodewright.engine.rollout.cohorts import Cohorts, Need
 from nodewright.engine.rollout.compartments import Layout
-from nodewright.engine.rollout.members import has_canary_left
+from nodewright.engine.rollout.members import awaits_interrupt, has_canary_left
 from nodewright.engine.rollout.membership import Membership
 from nodewright.engine.rollout.review import waits_to_start
 from nodewright.engine.writes.context import Context
@@ -30,6 +31,7 @@ def with_approvals(
     """Return the updated record, and the nodes that wait for an approval, each with the batch that needs it."""
     value = context.cr.meta.annotations.get(keys.APPROVED, "")[:_LONGEST_VALUE]
     record = _for_content(context, record, layout, value)
+    record = _for_interrupts(record, cohorts, layout)
     record = replace(record, batches=_counted(record, cohorts, layout))
     finished = _finished(record, cohorts)
     if value and value not in record.spent:
@@ -47,7 +49,7 @@ def with_approvals(
         for cohort in cohorts
         if layout.named(cohort) in due and cohort.traits.outcome is not Outcome.COMPLETE
         for name, node in cohort.nodes.items()
-        if name not in new and waits_to_start(record, node)
+        if name not in new and waits_to_start(record, node) and not only_undoes(context.scope, node)
     }
     batch = min(waiting.values(), default=0)
     values = (f"{record.revision}/{batch}" + (f".{turn}" if turn > 1 else "") for turn in count(1))
@@ -72,23 +74,41 @@ def _for_content(context: Context, record: HealthRecord, layout: Layout, value: 
     return replace(record, content=context.content)
 
 
+def _for_interrupts(record: HealthRecord, cohorts: Cohorts, layout: Layout) -> HealthRecord:
+    """Start a compartment's batches again if none had an interrupt, and a node now needs one (INS-7)."""
+    needy = {layout.named(each) for each in cohorts if each.traits.need is Need.INTERRUPT}
+    again = {name: Batches(0, each.last) for name, each in record.batches.items() if each.spared and name in needy}
+    if not again:
+        return record
+    approved = {name: count for name, count in record.approved.items() if name not in again}
+    return spend(replace(record, batches=record.batches | again, approved=approved), record.request)
+
+
 def _counted(record: HealthRecord, cohorts: Cohorts, layout: Layout) -> dict[str, Batches]:
     """Count the batches in which a node has passed or failed. New nodes (SAF-3a) and retries are left out."""
-    seen = defaultdict[str, set[tuple[int, int]]](set)
+    seen = defaultdict[str, dict[tuple[int, int], bool]](dict)
     for cohort in cohorts:
-        pick = cohort.traits.pick
-        if pick is None or pick.new or pick.retry:
+        traits, pick = cohort.traits, cohort.traits.pick
+        if pick is None or pick.new:
             continue
-        if (pick.rollout, pick.batch) <= record.batches.get(pick.compartment, Batches()).last:
+        before, batch = record.batches.get(pick.compartment, Batches()), (pick.rollout, pick.batch)
+        is_first_interrupt = pick.interrupted and not before.count and pick.compartment in record.batches
+        if batch <= before.last or (pick.retry and not is_first_interrupt):
             continue
-        others = (each for each in cohorts if layout.named(each) == pick.compartment)
-        is_canary = cohort.traits.is_canary or not has_canary_left(others)
+        others = [each for each in cohorts if layout.named(each) == pick.compartment]
+        is_canary = (traits.is_canary or not has_canary_left(others)) and not (
+            traits.was_spared and awaits_interrupt(others)
+        )
         if is_canary and any(_has_result(record, node) for node in cohort.nodes.values()):
-            seen[pick.compartment].add((pick.rollout, pick.batch))
-    return record.batches | {
-        name: Batches(record.batches.get(name, Batches()).count + len(found), max(found))
-        for name, found in seen.items()
-    }
+            seen[pick.compartment][batch] = seen[pick.compartment].get(batch, True) and traits.was_spared
+    return record.batches | {name: _plus(record.batches.get(name, Batches()), found) for name, found in seen.items()}
+
+
+def _plus(before: Batches, found: Mapping[tuple[int, int], bool]) -> Batches:
+    """Add batches, each with whether it was spared the interrupt. Those that waited for one with it never count."""
+    spared = all(found.values())
+    more = sum(spared or not each for each in found.values())
+    return Batches(before.count + more, max(found), spared and (before.spared or not before.count))
 
 
 def _has_result(record: HealthRecord, node: NodeFacts) -> bool:

@@ -6,7 +6,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.api.status import Status
 from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.progress import Progress
 from nodewright.engine.status.pass_result import PassResult
 from nodewright.engine.status.rollback import is_settled
 from nodewright.engine.writes.history_patch import failure_of
@@ -23,7 +25,8 @@ from nodewright.model.revisions import (
     last_good,
     packages_of,
 )
-from nodewright.model.rollback import OPERATOR, count_of
+from nodewright.model.rollback import OPERATOR, count_of, request_of
+from nodewright.model.rollback_target import runs_alike
 from nodewright.model.texts import shorten
 from nodewright.model.times import rfc3339
 from nodewright.words import shortened
@@ -48,22 +51,55 @@ def of_current(
     for event in (*_approvals(result, health), *_accepts(result, health), *_rollbacks(result, record)):
         if event.key not in known:
             record = _with(record, event)
-    return _with_outcome(result, replace(record, halted=bool(halt)), revisions)
+    failed = _failed_packages(result, health if halt else None)
+    if (rollback := result.cr.rollback) is not None:
+        sources = (each.record for each in revisions if each.revision == rollback.request.source)
+        failed = failed.union(record.failed, *(each.failed for each in sources))
+    return _with_outcome(result, replace(record, halted=bool(halt), failed=tuple(sorted(failed))), revisions)
 
 
 def of_earlier(result: PassResult, revision: Revision, revisions: Sequence[Revision]) -> Record:
     """Return the record of a revision that the spec no longer has."""
     record, rollback = revision.record, result.cr.rollback
-    if rollback is not None and rollback.request.source == revision.revision:
+    request = request_of(result.cr.meta)  # the manifest may have been reverted before the operator saw it
+    if request is not None and request.source == revision.revision:
         record = replace(record, good=False, outcome=Outcome.ROLLED_BACK)
-    if rollback and any(
-        each.digest == rollback.request.digest and each.record.turn < record.turn for each in revisions
-    ):
-        record = replace(record, good=False)  # the user chose to go back past it
+    if rollback is not None and revision.digest in rollback.digests:
+        record = replace(record, good=False, withdrawn=True)  # the user chose to go back past it
+    elif _has_proven(result, revision, revisions):
+        record = replace(record, good=True)
     if record.ended:
         return record
     outcome = Outcome.SUPERSEDED if record.outcome is Outcome.IN_PROGRESS else record.outcome
     return replace(record, ended=rfc3339(result.now), outcome=outcome)
+
+
+def _has_proven(result: PassResult, revision: Revision, revisions: Sequence[Revision]) -> bool:
+    """Whether the nodes have just completed this revision, under a rollback or after an edit that ran nothing."""
+    record, scope = revision.record, result.scope
+    if record.good or record.withdrawn or record.outcome is Outcome.ROLLED_BACK or revision.problem:
+        return False
+    if scope.rollback is not None:
+        is_current = scope.rolls_back and scope.digest == revision.digest and not scope.rollback.request.ended
+    else:
+        is_stored = revisions[-1].digest == scope.digest and revisions[-1].record.outcome is Outcome.COMPLETE
+        is_current = not is_stored and is_settled(result)
+        is_current = is_current and packages_of(scope.written).keys() == revision.packages().keys()
+        is_current = is_current and runs_alike(packages_of(scope.written), revision.packages())
+    nodes = result.facts.values() if is_current and is_settled(result) else ()
+    return any(node.complete and last_run(result, node) == revision.digest for node in nodes)
+
+
+def _failed_packages(result: PassResult, halted: HealthRecord | None) -> set[str]:
+    """Return the packages whose stage failed or, for a failed check, that changed since the node last passed."""
+    names = result.scope.spec.packages
+    if halted is not None:
+        suspects = {name for each in halted.failed.values() if not each.edited for name in each.packages or names}
+        return suspects | set(names if halted.lost else ())
+    if result.scope.spec.health is not None or not result.outcomes.statuses[Status.ERRORING]:
+        return set()
+    packages = (each for node in result.facts.values() if node.failed for each in node.packages)
+    return {each.name for each in packages if each.progress is Progress.FAILED}
 
 
 def halt_of(result: PassResult, health: HealthRecord | None) -> str:
@@ -82,8 +118,12 @@ def halt_of(result: PassResult, health: HealthRecord | None) -> str:
 
 def has_run(result: PassResult, node: NodeFacts) -> bool:
     """Whether the node's latest stage belonged to the current revision."""
-    ran = [each for each in changes_of(result.cr.name, node.node) if each.ran]
-    return bool(ran) and ran[-1].digest == result.scope.digest
+    return last_run(result, node) == result.scope.digest
+
+
+def last_run(result: PassResult, node: NodeFacts) -> str:
+    """Return the digest of the revision to which the node's latest stage belonged, or ""."""
+    return next((each.digest for each in reversed(changes_of(result.cr.name, node.node)) if each.ran), "")
 
 
 def _applied(result: PassResult, before: Record, *, turn: int) -> Record:

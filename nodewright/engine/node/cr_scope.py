@@ -1,7 +1,7 @@
 """The data of a NodeWright that node evaluation needs, computed once per generation."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec, Package
@@ -14,6 +14,7 @@ from nodewright.model.node_state import NodeState
 from nodewright.model.objects import Taint
 from nodewright.model.rollback import Rollback, generation_of
 from nodewright.model.snapshot import CR, PlanSettings
+from nodewright.model.withdrawn import Withdrawn
 from nodewright.workloads.claims import package_label
 from nodewright.workloads.revisions import packages_digest
 
@@ -97,6 +98,7 @@ class Scope:
     inspects: bool = False  # a package has `driftDetection` or `IfNeeded` (INS)
     rollback: Rollback | None = None
     neighbours: Neighbours = NO_NEIGHBOURS
+    withdrawn: Withdrawn = field(default_factory=dict)
 
     @staticmethod
     def of(cr: CR, spec: NodeWrightSpec, settings: PlanSettings, neighbours: Neighbours = NO_NEIGHBOURS) -> "Scope":
@@ -120,6 +122,7 @@ class Scope:
             ),
             deleting=deleting,
             neighbours=neighbours,
+            withdrawn={} if deleting else cr.withdrawn,
             rollback=None if deleting else cr.rollback,
             inspects=not deleting and any(p.drift_detection or p.interrupts_if_needed for p in spec.packages.values()),
         )
@@ -159,7 +162,11 @@ class Scope:
         """Whether both `Scope`s require the same work on every node. Their budget and DeploymentPolicy may differ."""
         if (self.uid, self.deleting, self.obstacles.invalid) != (other.uid, other.deleting, other.obstacles.invalid):
             return False
-        if self.rollback is not other.rollback or self.neighbours != other.neighbours:
+        if (
+            self.rollback is not other.rollback
+            or self.neighbours != other.neighbours
+            or self.withdrawn != other.withdrawn
+        ):
             return False
         fields = NodeWrightSpec.model_fields.keys() - _ABOUT_BATCHES
         return self.spec is other.spec or all(getattr(self.spec, f) == getattr(other.spec, f) for f in fields)

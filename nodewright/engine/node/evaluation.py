@@ -32,6 +32,7 @@ from nodewright.engine.node.reboot_requests import is_orphaned
 from nodewright.engine.node.reboots import follow_reboots
 from nodewright.engine.node.stage_warnings import StageWarning, find_stage_warnings
 from nodewright.engine.node.startable import startable_of
+from nodewright.engine.node.undoing import waived_taints
 from nodewright.engine.node.unproven import barred, half_done, hold_on, is_unproven
 from nodewright.engine.node.unresponsive import find_unresponsive, is_ready, is_silent
 from nodewright.model import node_state, pick
@@ -97,6 +98,8 @@ def evaluate(
     awaits_reboot = bool(scope.settings.reboot_confirm_timeout) and is_orphaned(request, node, views.interrupts)
     complete, progress = malformed is None and not left and not awaits_reboot, [package.progress for package in left]
     untolerated = _untolerated(scope, node, own_pick, (*before.values(), *entries.values()))
+    waived = waived_taints(scope, node, scope.untolerated(untolerated)[0], done=complete) if untolerated else ()
+    untolerated = tuple([each for each in untolerated if each not in waived]) if waived else untolerated
     # A Job whose package left the spec counts as running until it is gone (JOB-12). A failing Job does not (JOB-6).
     running = any(view.evidence.verdict is Verdict.RUNNING for view in at_work)
     moving = running or bool(views.abandoned) or Progress.RUNNING in progress or Progress.WAITING in progress
@@ -115,7 +118,8 @@ def evaluate(
     if is_open and left and not blocked and _was_soaking(scope, node):
         own_pick = None  # it is back in service, so its new work is admitted like any other node's (GUA-2)
     cordon_begun = any(runs_under_cordon(scope, p) for p in under_way)
-    cannot_serve = node.spec.unschedulable or not is_ready(node) or (blocked and unproven) or hold is not None
+    cannot_serve = node.spec.unschedulable or not is_ready(node) or hold is not None
+    cannot_serve |= unproven and (blocked or bool(waived))
     facts = NodeFacts(
         name=node.metadata.name,
         label=last.label if last is not None else keys.label_value(node.metadata.name),
@@ -166,6 +170,7 @@ def evaluate(
         inspected=inspected,
         has_notice=scope.neighbours.has_notice(node),
         hold=hold,
+        waived=waived,
     )
     facts = _with_silence(scope, facts)
     return _with_hold(facts if health is None else with_health(facts, health))

@@ -122,6 +122,8 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     """The node's removal has been announced (OTH-2)."""
     hold: Reason | None = None
     """Another controller holds the node, so no change starts, no check passes and the cordon stays (OTH-5)."""
+    waived: tuple[Taint, ...] = ()
+    """The taints that only a rollback tolerates (RBK-5)."""
 
     @property
     def is_blocked(self) -> bool:

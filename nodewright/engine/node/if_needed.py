@@ -49,6 +49,13 @@ def changes_nothing(packages: Sequence[PackageFacts], findings: Findings, *, so_
     return (so_far or bool(same)) and all(each.skips_interrupt and (so_far or each.name in same) for each in left)
 
 
+def changes_undrained(packages: Sequence[PackageFacts], findings: Findings) -> bool:
+    """Whether a package is about to change the host without the interrupt that it declares."""
+    due = (each.name for each in packages if each.entry and each.entry.skips_interrupt and is_unstarted(each.entry))
+    reports = (findings[name].report if name in findings else None for name in due)
+    return any(report is None or not _runs_as_declared(report) for report in reports)
+
+
 def record_results(state: NodeState, views: Sequence[JobView]) -> Recorded:
     """Apply the Jobs' results. A stage that asks for the interrupt has not failed: it waits for an admission."""
     decided = {entry.name for entry in state.values() if entry.interrupt_needed is not None}

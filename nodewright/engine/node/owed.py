@@ -7,6 +7,7 @@ import msgspec
 
 from nodewright.api.nodewright import Interrupt, InterruptType, Package, config_key_matches
 from nodewright.model.node_state import Entry, NodeState, Stage, State
+from nodewright.model.withdrawn import replaces
 
 _RANK: Final = {
     InterruptType.REBOOT: 0,
@@ -24,7 +25,7 @@ def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
     An entry with changed keys is the exception, because the package's `interrupt` has already run (CHG-3). Otherwise a
     service restart could turn into a reboot.
     """
-    if not (entry.config_keys or package.interrupt) or entry.skips_interrupt:
+    if not (entry.config_keys or package.interrupt or entry.undo_interrupt) or entry.skips_interrupt:
         return ()
     owed = [
         interrupt
@@ -35,6 +36,9 @@ def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
     past = entry.stage is Stage.POST_INTERRUPT or entry.stage.is_uninstall
     if package.interrupt is not None and not past and (entry.interrupt_pending or at_interrupt):
         owed.insert(0, package.interrupt)
+    undo = None if past else undo_interrupt(entry)
+    if undo is not None and (entry.config_keys or replaces(undo, package.interrupt)):
+        owed.append(undo)
     return tuple(owed)
 
 
@@ -78,10 +82,19 @@ def kept_interrupt(entry: Entry) -> Interrupt | None:
 
     Return None if the entry stores no interrupt, or if the stored value is unreadable.
     """
-    if entry.uninstall_interrupt is None:
+    return _decoded(entry.uninstall_interrupt)
+
+
+def undo_interrupt(entry: Entry) -> Interrupt | None:
+    """Return the interrupt of the withdrawn change that the entry undoes, if any (RBK-4)."""
+    return _decoded(entry.undo_interrupt)
+
+
+def _decoded(stored: msgspec.Raw | None) -> Interrupt | None:
+    if stored is None:
         return None
     try:
-        kept = msgspec.json.decode(entry.uninstall_interrupt, type=_Kept)
+        kept = msgspec.json.decode(stored, type=_Kept)
         return Interrupt(type=InterruptType(kept.type), services=kept.services)
     except (msgspec.DecodeError, ValueError, RecursionError):
         return None
@@ -101,7 +114,8 @@ def runs_drained(entry: Entry, stage: Stage, package: Package) -> bool:
     """Whether the stage may only start on a node that is cordoned and drained (INT-1)."""
     match stage:
         case Stage.APPLY | Stage.UPGRADE | Stage.UNINSTALL:
-            return package.interrupt is not None and not entry.skips_interrupt
+            undoes = stage is not Stage.UNINSTALL and undo_interrupt(entry) is not None
+            return (package.interrupt is not None or undoes) and not entry.skips_interrupt
         case Stage.CONFIG:
             return bool(entry.config_keys or entry.rerun_id) and bool(owed_interrupts(entry, package))
         case Stage.INTERRUPT | Stage.UNINSTALL_INTERRUPT:

@@ -14,6 +14,7 @@ from nodewright.engine.node.progress import PackageFacts
 from nodewright.engine.node.recording import Ended, Recorded
 from nodewright.engine.node.reruns import follow_reruns
 from nodewright.engine.node.startable import packages_of
+from nodewright.engine.node.undoing import follow_undos
 from nodewright.engine.node.uninstall_lane import follow_cancels, follow_uninstalls
 from nodewright.engine.node.version_changes import follow_versions, forget_unbegun
 from nodewright.model.node_state import NodeState
@@ -51,6 +52,7 @@ def work_of(
     if configs and entries:
         entries = follow_config(scope, entries, configs, ignored=ignored)
         views = with_fixed_config(entries, views, configs) if scope.withdraws_config else views
+    entries = follow_undos(scope, entries)
     entries = {**entries, **reruns} if reruns else entries
     packages = packages_of(scope.with_downgrades(entries), node, entries, views, held)
     inspected = read_findings(scope, node, packages, configs) if scope.inspects else None

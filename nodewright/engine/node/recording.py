@@ -101,7 +101,8 @@ def _record_interrupt(entries: dict[str, Entry], view: JobView) -> tuple[dict[st
 
 def _interrupted(entry: Entry) -> Entry:
     """Return the entry after its interrupt has completed, with nothing pending (INT-12)."""
-    return msgspec.structs.replace(entry, state=State.COMPLETE, interrupt_pending=False, config_keys=(), restarts=0)
+    done = msgspec.structs.replace(entry, state=State.COMPLETE, restarts=0)
+    return msgspec.structs.replace(done, interrupt_pending=False, config_keys=(), undo_interrupt=None)
 
 
 def speaks_for(view: JobView, entry: Entry) -> bool:

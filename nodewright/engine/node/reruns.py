@@ -23,5 +23,5 @@ def follow_reruns(packages: Mapping[str, Package], entries: NodeState) -> NodeSt
 
 def _finished(entry: Entry) -> Entry:
     if entry.skips_interrupt:
-        entry = msgspec.structs.replace(entry, interrupt_pending=False, config_keys=())
+        entry = msgspec.structs.replace(entry, interrupt_pending=False, config_keys=(), undo_interrupt=None)
     return msgspec.structs.replace(entry, rerun_id="", force_steps=False, interrupt_needed=None, repair_except=None)

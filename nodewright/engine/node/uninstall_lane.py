@@ -122,6 +122,7 @@ def _due(entry: Entry, stage: Stage, generation: int, kept: msgspec.Raw | None) 
         generation=generation,
         uninstall_interrupt=kept,
         before_uninstall=None,
+        undo_interrupt=None,
     )
 
 

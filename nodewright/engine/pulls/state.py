@@ -26,6 +26,8 @@ IN_LINE: Final = Reason(
     "waiting for nodes that are ahead in the rollout order; images are not pulled yet",
     "those nodes finish",
 )
+RETRIED: Final = "a retry succeeds. A `together` domain waits five minutes for that, and then starts without the node"
+"""The "Unblocks when" text of a failed pull for which the node's domain waits (WRK-2)."""
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 _TIMEOUT_SECONDS: Final = 3600.0
 """The timeout of one attempt if no stage timeout is set."""
@@ -61,6 +63,12 @@ class Pull:
         """Why the last attempt failed, or "" if none did."""
         last = self.result or self.stored
         return shorten(last.message) or "the pull failed" if last is not None and last.failures else ""
+
+    @property
+    def failing_since(self) -> float:
+        """When the first of its failed attempts ended."""
+        last = self.result or self.stored
+        return seconds(last.since or last.time) if last is not None else 0.0
 
     def ended_at(self, now: float) -> float:
         """Return when the last recorded pull attempt ended.

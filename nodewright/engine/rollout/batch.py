@@ -65,7 +65,7 @@ def begin(
     if state.should_stop and not can_stop(compartment):
         state = replace(state, should_stop=False)  # not set by the operator; it would stop forever (LIF-1)
     current = CurrentBatch(compartment.name, common.rollout, state.current_batch)
-    members = sort_members(cohorts, current)
+    members = sort_members(cohorts, current, grows=compartment.strategy is not None)
     size = size_of(compartment, state, cohorts, current, population)
     is_open = common.frozen or (
         common.rolls(compartment) and bool(members.candidates or members.resuming or members.busy)

@@ -7,6 +7,7 @@ its writes in progress change.
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping
+from enum import Enum, auto
 from operator import attrgetter
 from typing import Final, Self
 
@@ -15,12 +16,21 @@ import msgspec
 from nodewright.api.deployment_policy import DeploymentPolicySpec
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.progress import Progress
+from nodewright.engine.node.repairs import is_reachable
 from nodewright.engine.rollout.membership import Membership, membership_of
 from nodewright.engine.rollout.out_of_service import is_out_of_service
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code
 
 PREFERENCE: Final = attrgetter("preference")
+
+
+class Need(Enum):
+    """Whether a node that could be a canary gets an interrupt that the nodes before it may have skipped (INS-7)."""
+
+    NONE = auto()
+    UNKNOWN = auto()
+    INTERRUPT = auto()
 
 
 class Traits(msgspec.Struct, frozen=True):
@@ -49,6 +59,12 @@ class Traits(msgspec.Struct, frozen=True):
     membership: Membership = Membership.NONE
     is_canary: bool = True
     """False if the node passed its checks, or would pass them, under another's cordon (GUA-4)."""
+    need: Need = Need.NONE
+
+    @property
+    def was_spared(self) -> bool:
+        """Whether the node has run its stages without an interrupt."""
+        return self.pick is not None and self.pick.interrupted is False
 
 
 class Cohort(msgspec.Struct, frozen=True, eq=False):
@@ -152,6 +168,7 @@ def _traits(node: NodeFacts, policy: DeploymentPolicySpec | None, busy: Mapping[
         coming=_unnumbered(busy.get(node.name)),
         membership=membership_of(node),
         is_canary=_is_canary(node),
+        need=_need(node),
         out_of_service=is_out_of_service(node),
         may_be_new=node.may_be_new and node.outcome is None and not node.joined_as_new,
     )
@@ -161,6 +178,17 @@ def _is_canary(node: NodeFacts) -> bool:
     if node.complete:
         return node.health is None or not (node.health.cordoned or node.health.unchanged)
     return node.own_cordon or not node.node.spec.unschedulable
+
+
+def _need(node: NodeFacts) -> Need:
+    if node.inspected is None or node.outcome is not None or node.may_be_new or not _is_canary(node):
+        return Need.NONE
+    if node.own_cordon or (node.is_member and node.pick is not None and node.pick.interrupted):
+        return Need.INTERRUPT
+    if not is_reachable(node) or not (node.asks_to_cordon or node.cordon_ahead or node.cordon_begun):
+        return Need.NONE
+    is_unknown = any(node.inspected.findings[name].report is None for name in node.inspected.undecided)
+    return Need.UNKNOWN if is_unknown and not membership_of(node).may_continue else Need.INTERRUPT
 
 
 def _unnumbered(pick: Pick | None) -> Pick | None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 
 from nodewright.engine.node.facts import NodeFacts, Outcome
-from nodewright.engine.rollout.cohorts import Cohort
+from nodewright.engine.rollout.cohorts import Cohort, Need
 from nodewright.engine.rollout.membership import Membership, membership_by
 from nodewright.model.pick import Pick, is_unfinished
 
@@ -65,21 +65,22 @@ class Members:
         return tuple(sorted(each.aside_as for each in (*self.resuming, *self.busy) if each.aside_as))
 
 
-def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
+def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch, *, grows: bool = False) -> Members:
     """Classify the nodes into the lists of `Members`.
 
-    Count a node with writes in progress by the `Pick` that those writes will store.
+    Count a node with writes in progress by the `Pick` that those writes will store. `grows` says that a strategy
+    sizes the next batch by the result of this one.
     """
     members, cohorts = Members(), list(cohorts)
     needs_canary = has_canary_left(cohorts)
+    needs_interrupt = grows and awaits_interrupt(cohorts)
     for cohort in cohorts:
         traits, pick, count = cohort.traits, cohort.traits.pick, len(cohort.nodes)
         members.complete += count * (traits.outcome is Outcome.COMPLETE)
         members.erroring += count * (traits.outcome is Outcome.ERRORING)
         if pick is not None and pick.over and batch.has(pick) and not traits.busy:
-            members.succeeded += count * (
-                traits.is_canary or traits.outcome is not Outcome.COMPLETE or not needs_canary
-            )
+            proves_nothing = (needs_canary and not traits.is_canary) or (needs_interrupt and traits.was_spared)
+            members.succeeded += count * (traits.outcome is not Outcome.COMPLETE or not proves_nothing)
         (_sort_busy if traits.busy else _sort)(members, cohort, batch)
     members.resuming.sort(key=lambda node: (node.name not in members.out_of_service, node.name))
     members.adopted.sort(key=attrgetter("name"))
@@ -89,6 +90,11 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch) -> Members:
 def has_canary_left(cohorts: Iterable[Cohort]) -> bool:
     """Whether a schedulable node is waiting to start. Nodes under another's cordon then count in no batch (GUA-4)."""
     return any(each.traits.is_canary and each.traits.may_start for each in cohorts)
+
+
+def awaits_interrupt(cohorts: Iterable[Cohort]) -> bool:
+    """Whether a node needs an interrupt, or may need one. A node that had none then counts in no batch (INS-7)."""
+    return any(each.traits.need is not Need.NONE for each in cohorts)
 
 
 def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:

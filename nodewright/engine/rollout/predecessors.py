@@ -18,6 +18,7 @@ from nodewright.engine.node.install_lane import is_complete
 from nodewright.engine.node.unproven import is_retained
 from nodewright.model import node_state, pick
 from nodewright.model.health import Phase, health_of
+from nodewright.model.node_history import changes_of
 from nodewright.model.node_state import Malformed, State
 from nodewright.model.objects import Job, Node
 from nodewright.model.reason import INDEFINITE, Code, Reason
@@ -60,10 +61,16 @@ def is_deleting(cr: CR) -> bool:
     return cr.meta.deletion_timestamp is not None
 
 
+def is_rolled_back(cr: CR) -> bool:
+    """Whether a rollback is in effect, or is requested and impossible (RBK-6)."""
+    is_held_up = cr.spec is None and cr.legible is not None and keys.ROLLBACK in cr.meta.annotations
+    return (cr.rollback is not None or is_held_up) and not is_deleting(cr)
+
+
 def seen_by_others(cr: CR) -> tuple[object, ...]:
     """Return the fields of this NodeWright that affect the reconciles of other NodeWrights."""
     spec = cr.spec
-    meta = (cr.meta.name, cr.meta.uid, is_deleting(cr), is_disabled(cr), suspends_jobs(cr))
+    meta = (cr.meta.name, cr.meta.uid, is_deleting(cr), is_disabled(cr), suspends_jobs(cr), is_rolled_back(cr))
     if spec is None:
         return meta
     return (
@@ -176,7 +183,9 @@ class Turn:
     @cached_property
     def _first_barrier(self) -> CR | None:
         barriers = [
-            (cr, spec) for cr, spec in self._predecessors if spec.sequencing is Sequencing.ALL and not is_deleting(cr)
+            (cr, spec)
+            for cr, spec in self._predecessors
+            if spec.sequencing is Sequencing.ALL and not (is_deleting(cr) or is_rolled_back(cr))
         ]
         if not barriers:
             return None
@@ -202,12 +211,30 @@ class Turn:
                     break
         return {name: reason for name, reason in held.items() if name in nodes}
 
+    @cached_property
+    def rolled_back(self) -> list[tuple[CR, NodeWrightSpec]]:
+        """The predecessors that have a rollback. What follows them may depend on the withdrawn revision (RBK-6)."""
+        own = sort_key(self._snapshot.cr)
+        found = ((cr, cr.spec or cr.legible) for cr in self._snapshot.crs if is_rolled_back(cr) and not is_disabled(cr))
+        return [(cr, spec) for cr, spec in found if spec is not None and (spec.priority, cr.name) < own]
+
+    def behind_rollback(self, node: Node) -> Reason | None:
+        """Return why a node that joined before a predecessor's rollback waits for the end of that rollback."""
+        for cr, spec in self.rolled_back:
+            if (spec.sequencing is Sequencing.ALL or _covers(cr, spec, node)) and not _joined_later(cr, node):
+                text = f"waiting for NodeWright {cr.name}, which is rolled back"
+                release = f"you revert or fix the manifest of {cr.name}, or disable it"
+                return Reason(Code.PREDECESSOR, text, release, command=f"kubectl nodewright explain {cr.name}")
+        return None
+
     def yields(self, node: Node) -> bool:
         """Whether the node waits behind a predecessor that a policy, a halt, an approval or a hook holds (GUA-6)."""
         pending = [cr for cr, spec in self._predecessors if self._is_pending(cr, spec, node)]
         if any(is_paused(cr) or _works_on(cr, node) for cr in pending):
             return False
         if pending and wait_of(pending[0].name, node).yields:
+            return True
+        if not pending and not any(is_paused(cr) for cr, _ in self.rolled_back) and self.behind_rollback(node):
             return True
         first = self._first_barrier
         if first is None or is_paused(first) or (pending and sort_key(pending[0]) <= sort_key(first)):
@@ -255,6 +282,12 @@ def has_to_uninstall(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
 
 def _covers(cr: CR, spec: NodeWrightSpec, node: Node) -> bool:
     return selects(spec, node) or is_retained(cr.name, spec, node)
+
+
+def _joined_later(cr: CR, node: Node) -> bool:
+    start = cr.rollback.request.time if cr.rollback is not None else ""
+    is_younger = bool(start) and (node.metadata.creation_timestamp or "") > start
+    return is_younger and all(each.started >= start for each in changes_of(cr.name, node))
 
 
 def _works_on(cr: CR, node: Node) -> bool:

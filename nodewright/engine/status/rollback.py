@@ -16,11 +16,12 @@ def rollback_conditions(result: PassResult) -> Iterator[Wanted]:
     if rollback is None or result.scope.deleting:
         return
     request = rollback.request
-    yield Wanted("RolledBack", _message(rollback), "Halted" if request.halt else "Requested")
+    yield Wanted("RolledBack", _message(result.cr.name, rollback), "Halted" if request.halt else "Requested")
     if is_settled(result):
         text = (
             f"the rollback from revision {request.source} to revision {request.target} has ended, and the spec still "
-            f"has the withdrawn packages; apply the manifest of revision {request.target}, or a fixed version"
+            f"has the withdrawn packages; apply the manifest of revision {request.target}, or a fixed version. "
+            f"To print those packages, run: kubectl nodewright history {result.cr.name} --revision {request.target}"
         )
         yield Wanted("Stalled", text, "RolledBack")
 
@@ -39,7 +40,9 @@ def is_settled(result: PassResult) -> bool:
 def is_unannounced(result: PassResult) -> bool:
     """Whether the stored status has yet to show the start or end of a rollback, or the halt that will start one."""
     rollback, health, published = result.cr.rollback, result.scope.spec.health, result.cr.published
-    if condition_of(published, "RolledBack").get("message", "") != (_message(rollback) if rollback else ""):
+    if condition_of(published, "RolledBack").get("message", "") != (
+        _message(result.cr.name, rollback) if rollback else ""
+    ):
         return True
     if health is None or health.on_halt is not OnHalt.ROLLBACK:
         return False
@@ -47,8 +50,13 @@ def is_unannounced(result: PassResult) -> bool:
     return not is_shown and any(each.type == "RolloutStopped" for each in result.holds)
 
 
-def _message(rollback: Rollback) -> str:
+def _message(cr: str, rollback: Rollback) -> str:
     request = rollback.request
     names = shortened(list(request.packages), 10)
     limits = f". Not undone: {'; '.join(rollback.limits[:10])}" if rollback.limits else ""
-    return f"revision {request.source} is rolled back to revision {request.target} ({names}); {request.cause}{limits}"
+    rest = (
+        f". The rest of revision {request.target} rolls out as usual" if request.resumes and not request.ended else ""
+    )
+    edits = f". {text[0].upper()}{text[1:]}" if (text := rollback.about_edits(cr)) else ""
+    head = f"revision {request.source} is rolled back to revision {request.target} ({names})"
+    return f"{head}; {request.cause}{rest}{limits}{edits}"

@@ -17,6 +17,7 @@ from nodewright.engine.status.conditions import (
 from nodewright.engine.status.hold_conditions import stalled_by_hold
 from nodewright.engine.status.pass_result import PassResult
 from nodewright.engine.writes.node_status import shut
+from nodewright.model.health import Phase as HealthPhase
 from nodewright.model.node_state import Stage
 from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.reason import Code, Reason
@@ -164,6 +165,9 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
     stages, uninstalls = dict[str, set[str]](), dict[str, set[str]]()
     unhealthy = {name: node.health for name in names if (node := result.facts[name]).awaits_health and node.health}
     blocked = {name: reason for name in names if (reason := shut(result.scope, result.facts[name]))}
+    for name in set(names) - blocked.keys():  # an edit or a rollback has given these new work, which has not begun
+        if (state := result.facts[name].health) and state.phase is HealthPhase.FAILED and not result.facts[name].failed:
+            unhealthy[name] = state
     for name in names:
         for package in result.facts[name].packages:
             if package.reason is not None and package.reason.code is Code.STAGE_FAILED:
@@ -179,7 +183,8 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
         first = min(unhealthy)
         where = first_names(list(unhealthy), "node")
         problem = f"{where} failed the health checks ({first}: {unhealthy[first].failure_text})"
-        texts.append((problem, "apply a fix, or use kubectl nodewright health retry or accept"))
+        is_down = all(is_silent(result.facts[name].node) for name in unhealthy)
+        texts.append((problem, WAY_OUT if is_down else "apply a fix, or use kubectl nodewright health retry or accept"))
     if stages:
         where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
         texts.append(

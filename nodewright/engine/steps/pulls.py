@@ -47,8 +47,31 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
         for name, each in sorted(pulls.nodes.items())
         if each.failure
     ]
+    warnings += _left_behind(situation, pulls, decided) if warnings else ()
     watched = frozenset(each.node.name for each in due if is_critical(situation.scope.settings))
     return AuxiliaryWrites(by_node(situation, (*deletes, *writes)), warnings, deadlines, watched)
+
+
+def _left_behind(situation: Situation, pulls: Pulls, decided: Decided) -> Iterator[StageWarning]:
+    """Yield a Warning for each node with a failing pull whose `together` domain is in progress (WRK-2)."""
+    for policy in situation.snapshot.maintenance:
+        topology = policy.spec.topology if policy.spec is not None else None
+        if topology is None or not topology.together:
+            continue
+        domains = {
+            name: labels[topology.key]
+            for name, node in situation.facts.items()
+            if topology.key in (labels := node.node.metadata.labels) and policy.selects(labels)
+        }
+        picks = ((name, decided.decisions[name].pick or situation.facts[name].pick) for name in domains)
+        started = {domains[name] for name, pick in picks if pick is not None and pick.is_open and pick.claim}
+        for name, each in sorted(pulls.nodes.items()):
+            if each.failure and domains.get(name) in started:
+                text = (
+                    f"domain {domains[name]} of MaintenancePolicy {policy.name} has started without node {name}, "
+                    "whose images cannot be pulled"
+                )
+                yield StageWarning(Code.IMAGE_PULL, f"domain of {policy.name}", name, text, 0.0)
 
 
 def _next(situation: Situation, holds: Holds, pulls: Pulls, decided: Decided) -> Iterator[Pull]:

@@ -84,7 +84,9 @@ def without_claim(facts: NodeFacts, decision: Decision) -> Decision:
     """
     pick, state = decision.pick or facts.pick, facts.health
     soaks = facts.awaits_health and state is not None and state.phase is Phase.SOAKING
-    return replace(decision, pick=replace(pick, claim=None)) if soaks and pick and pick.claim else decision
+    if not soaks or pick is None or pick.claim is None or pick.interrupted is False:  # INS-7: until it is proven
+        return decision
+    return replace(decision, pick=replace(pick, claim=None))
 
 
 def health_reason(context: Context, facts: NodeFacts) -> Reason | None:

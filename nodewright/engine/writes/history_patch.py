@@ -9,6 +9,7 @@ from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress
+from nodewright.engine.node.undoing import began_withdrawn
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.starts import Starts
 from nodewright.model.health import Phase
@@ -37,7 +38,8 @@ def history_annotation(
             if last is not None and not last.ended:
                 changes[-1] = replace(last, ended=now, outcome=last.outcome or Outcome.SUPERSEDED, boot_id="")
             boot_id = facts.node.status.node_info.boot_id[:_LONGEST]
-            changes.append(NodeChange(scope.digest, now, rollback=scope.rolls_back, boot_id=boot_id))
+            taints = tuple(each.key for each in facts.waived) if began_withdrawn(scope, changes) else None
+            changes.append(NodeChange(scope.digest, now, rollback=scope.rolls_back, boot_id=boot_id, taints=taints))
         last = changes[-1]
         cordoned = last.cordoned or (now if is_cordoned else "")
         changes[-1] = replace(last, ran=last.ran or runs, cordoned=cordoned, outcome="")

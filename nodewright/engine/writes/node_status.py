@@ -16,6 +16,7 @@ from nodewright.engine.node.unproven import being_removed
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
+from nodewright.model.health import Phase as HealthPhase
 from nodewright.model.node_plan import JobCreate, NodePlan
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason
@@ -72,9 +73,11 @@ def why_not(scope: Scope, facts: NodeFacts, status: Status, now: float) -> Reaso
         return Reason(Code.JOB_TERMINATING, text, "their pods are gone")
     if status is Status.ERRORING and is_silent(facts.node):
         failure = next((p.reason for p in facts.packages if p.progress is Progress.FAILED and p.reason), None)
-        text = f"{failure.text if failure else 'the node has failed'}, and its kubelet does not respond"
+        check = facts.health if facts.health and facts.health.phase is HealthPhase.FAILED and not failure else None
+        what = failure.text if failure else check.failure_text if check else "the node has failed"
+        code, text = Code.HEALTH_FAILED if check else Code.STAGE_FAILED, f"{what}, and its kubelet does not respond"
         stage, command = failure.stage if failure else "", f"kubectl describe node {facts.name}"
-        return Reason(Code.STAGE_FAILED, text, f"you {WAY_OUT}", stage=stage, command=command)
+        return Reason(code, text, f"you {WAY_OUT}", stage=stage, command=command)
     ordered = sorted((p for p in facts.packages if p.reason is not None), key=lambda p: _WEIGHT.get(p.progress, 9))
     reason = shut(scope, facts) or (ordered[0].reason if ordered else _leaving(facts))
     return told(facts, reason, now)

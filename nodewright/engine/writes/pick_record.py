@@ -33,6 +33,7 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
     started = {entry.name for entry in starts.entries.values() if entry.run}
     disrupts = any(each.name in started and behind_drain(scope, each) for each in facts.startable)
     is_blocked = facts.is_blocked or (facts.outcome is Outcome.BLOCKED and facts.unavailable)
+    is_blocked |= bool(facts.waived) and not (facts.own_cordon or facts.unfinished or facts.awaits_health or started)
     pick = replace(
         _with_reboot(context, facts, before, starts),
         changed=before.changed or bool(started) or facts.unproven,
@@ -40,6 +41,10 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
         blocked_since=before.blocked_since or rfc3339(math.ceil(now)) if is_blocked and facts.unproven else "",
         selected_by=() if scope.spec.health is None else selected_by(scope.spec, facts.node, before),
     )
+    if scope.inspects and started:
+        # A node that was interrupted for an earlier change is no canary for an edit that needs no interrupt.
+        had = bool(before.interrupted) and facts.node.spec.unschedulable
+        pick = replace(pick, interrupted=disrupts or pick.disrupted or had)
     if pick.blocked_since and now < (due := blocks_until(pick, scope.settings)):
         wakes.append(due)
     if pick.reboot is not None and pick.reboot.orphaned:

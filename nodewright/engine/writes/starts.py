@@ -16,6 +16,7 @@ from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.interrupt_group import Group
+from nodewright.engine.node.owed import undo_interrupt
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.version_changes import only_due, restarted
 from nodewright.engine.rollout.decision import Decision
@@ -26,10 +27,12 @@ from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.withdrawn import replaces
 from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
 from nodewright.workloads.interrupt_jobs import interrupt_job
 from nodewright.workloads.jobs import stage_job
+from nodewright.workloads.tolerations import tolerating
 
 
 @dataclass(slots=True)
@@ -148,6 +151,8 @@ def _start(
         create = _start_interrupt(context, facts.node, package, group, order, starts)
     else:
         create = _start_stage(context, facts.node, package, order, starts)
+    if facts.waived:
+        create = msgspec.structs.replace(create, body=tolerating(create.body, facts.waived))
     answer = context.snapshot.refused.get(job_key(create.name))
     if answer is not None:
         # Keep the reason during retries, so that it does not flap.
@@ -189,7 +194,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
     body = stage_job(
         cr=context.cr,
         package_name=package_facts.name,
-        package=(scope.rollback and scope.rollback.package_for(entry)) or package,
+        package=(scope.rollback and scope.rollback.package_for(entry)) or _with_undo(package, entry),
         entry=entry,
         node=node,
         order=order,
@@ -200,6 +205,13 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         crs=context.snapshot.crs,
     )
     return JobCreate(package_facts.job_name, body, package_facts.name, package_facts.stage.value, run)
+
+
+def _with_undo(package: Package, entry: Entry) -> Package:
+    """The agent must know which interrupt follows a host package's stage."""
+    undo = undo_interrupt(entry) if package.host is not None else None
+    is_used = undo is not None and undo != package.interrupt and replaces(undo, package.interrupt)
+    return package.model_copy(update={"interrupt": undo}) if is_used else package
 
 
 def mounted_data(context: Context, name: str, package: Package, version: str) -> Mapping[str, str]:

@@ -23,6 +23,8 @@ def rollback_warnings(old: CR, new: CR) -> Iterator[Fault]:
     yield from new.faults
     if old.rollback is None or old.spec is None or new.spec is None:
         return
+    if new.rollback and new.rollback.overridden and new.rollback.written.packages != old.rollback.written.packages:
+        yield Fault("spec.packages", None, new.rollback.about_edits(new.name))
     for name in _ended(old, new):
         packages = (spec.packages.get(name) for spec in (old.rollback.written, new.spec, old.spec))
         withdrawn, edited, target = (

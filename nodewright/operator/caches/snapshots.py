@@ -25,7 +25,7 @@ from nodewright.model.neighbours import Neighbours
 from nodewright.model.objects import ConfigMap, DeploymentPolicyObject, Job, NodeWrightObject, Pod, WorkloadPod
 from nodewright.model.pick import Pick
 from nodewright.model.reboot_inputs import NO_REBOOT_INPUTS, RebootInputs
-from nodewright.model.revisions import Revision
+from nodewright.model.revisions import Outcome, Revision
 from nodewright.model.snapshot import CR, Answer, Policy, Snapshot
 from nodewright.model.write_key import WriteKey
 from nodewright.operator.caches.informers import AUXILIARY, BY_CR, BY_CR_AND_NODE, BY_NODE, Stores
@@ -40,6 +40,15 @@ class _ParsedCR:
     effective: CR | None = None
     """`cr` with its rollback, which was made from `inputs`."""
     inputs: tuple[object, ...] = ()
+    revisions: tuple[Revision, ...] = ()
+    stored: Mapping[str, object] | None = None
+    """What the effective spec reads of the records of `revisions`."""
+
+
+def _standing(revision: Revision) -> object:
+    record = revision.record
+    is_rolled_back = record.outcome is Outcome.ROLLED_BACK
+    return record.turn, record.good, record.completed, record.withdrawn, is_rolled_back, record.empty
 
 
 @dataclass(slots=True)
@@ -69,7 +78,7 @@ class Catalog:
         elif held.source is not source:
             held.cr = _parse_cr(source, held)
             held.source = source
-        return self._effective(held) if keys.ROLLBACK in source.metadata.annotations else held.cr
+        return self._effective(held)
 
     def revisions(self, name: str) -> tuple[Revision, ...]:
         """Return the stored revisions that have the NodeWright's label."""
@@ -77,10 +86,16 @@ class Catalog:
 
     def _effective(self, held: _ParsedCR) -> CR:
         cr, revisions = held.cr, self.revisions(held.cr.name)
-        stored = {each.metadata.uid for each in revisions}  # their packages are immutable
-        inputs = (Same(cr.spec or cr.legible), cr.meta.annotations[keys.ROLLBACK], cr.meta.deletion_timestamp, stored)
+        if held.revisions is not revisions:  # their packages are immutable
+            held.revisions, held.stored = revisions, {each.metadata.uid: _standing(each) for each in revisions}
+        request = cr.meta.annotations.get(keys.ROLLBACK)
+        if request is None and (len(revisions) < 2 or cr.spec is None):
+            return cr
+        inputs = (Same(cr.spec or cr.legible), request, cr.meta.deletion_timestamp, held.stored)
         if held.effective is None or held.inputs != inputs:
             held.effective, held.inputs = with_rollback(cr, revisions), inputs
+        elif request is None and not held.effective.withdrawn:
+            return cr
         elif held.effective.meta is not cr.meta:
             held.effective = replace(held.effective, meta=cr.meta, published=cr.published)
         return held.effective

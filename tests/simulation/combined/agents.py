@@ -41,6 +41,7 @@ class Agents:
             self._files.pop(host, None)
         elif step.stage == "inspect" and (wanted := rollout.wanted.get("driver")):
             changes = [Change(each, interrupt=each != "sysctl") for each in sorted(self._differs(host, wanted.version))]
+            host.seen_drift, host.seen_at = {each.item for each in changes}, self._record.now + 5
             self._seen_right[host] = None if changes else wanted
             message = Report("differs", changes).encoded(LONGEST_MESSAGE)
             return Outcome(kind=Kind.FAIL, exit_code=1, message=message, seconds=5.0) if changes else None
@@ -66,4 +67,5 @@ class Agents:
             host.pending[_DRIVER] = assignment["interrupt"] or "reboot"
             host.unfinished.add(_DRIVER)
         host.drift -= items
+        host.seen_drift = set()
         return None

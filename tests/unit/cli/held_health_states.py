@@ -56,13 +56,13 @@ def the_rollout_is_halted() -> Shown:
     return _after(130, "n0", "n1", checks=MISSING)
 
 
-@state("ApprovalRequired", "batch 1 of revision", "approved=", f"kubectl nodewright approve {CR_NAME}")
+@state("ApprovalRequired", "batch 1 has finished", "approved=", f"kubectl nodewright approve {CR_NAME}")
 def an_approval_is_pending() -> Shown:
     """HLT-9"""
     return _after(70, "n0", "n1", approveAfter=[1])
 
 
-@state("FailedNodesFirst", "new revision first: n0", "pass their", f"kubectl nodewright explain {CR_NAME} n0")
+@state("FailedNodesFirst", "edit first: n0", "pass their", f"kubectl nodewright explain {CR_NAME} n0")
 def a_failed_node_tries_the_fix() -> Shown:
     """GUA-3"""
     world = the_rollout_is_halted()

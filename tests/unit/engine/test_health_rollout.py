@@ -212,7 +212,7 @@ def test_batches_count_from_the_start_of_a_revision() -> None:
     world.roll(approveAfter=[1, 3], pkg=FIXED)
     world.wait(600)
     assert [world.health(name).revision for name in world.phases()].count(world.revision) == 1
-    assert f"batch 1 of revision {world.revision}" in world.condition("Waiting")["message"]
+    assert f"={world.revision}/1 grants it" in world.condition("Waiting")["message"]
 
 
 def test_new_nodes_belong_to_no_batch() -> None:

@@ -215,6 +215,30 @@ def test_a_domain_that_goes_together_waits_for_all_its_pulls():
     assert cordoned(world) == ["n1", "n3"]
 
 
+@pytest.mark.parametrize("recovers", [True, False])
+def test_a_domain_waits_for_a_pull_that_is_retried_or_warns_that_it_starts_without_it(recovers):
+    """WRK-2, BUD-6"""
+    world = fleet(2)
+    for name in world.nodes:
+        world.label(name, rack="a")
+        world.outcomes[f"{name}:os-1.0.0:apply"] = "hang"
+    world.maintain(topology={"key": "rack", "together": True})
+    world.outcomes[pull_of("n2")] = "hang"
+    world.run()
+    fail_pull(world, "n2")
+    world.run()
+    world.now += 60
+    world.run()
+    assert (cordoned(world), world.plan().outcomes["n1"].reason.code) == ([], "ImagePullFailed")
+    if recovers:
+        del world.outcomes[pull_of("n2")]
+    else:
+        world.now += 240
+    world.run()
+    warnings = [each.note for each in world.events if "has started without node n2" in each.note]
+    assert (cordoned(world), len(warnings)) == ((["n1", "n2"], 0) if recovers else (["n1"], 1))
+
+
 def test_busy_nodes_do_not_use_up_the_pulls_ahead():
     """WRK-2, WRK-4"""
     protected = {"matchLabels": {"job": "long"}}

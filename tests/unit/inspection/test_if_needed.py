@@ -113,12 +113,12 @@ def test_what_was_written_but_is_not_live_still_gets_its_interrupt(fleet):
     assert (world.cordons, world.stages("n1")) == ({"n1": 2}, {"os|1.0.0": "config/complete"})
 
 
-@pytest.mark.parametrize(("swappiness", "complete"), [("1\n", 2), ("60\n", 1)])
-def test_a_host_that_was_already_right_is_no_canary(fleet, swappiness, complete):
+@pytest.mark.parametrize("swappiness", ["1\n", "60\n"])
+def test_a_host_that_needed_no_interrupt_is_no_canary(fleet, swappiness):
     """INS-7, GUA-4"""
     world = fleet(3, spec={"health": {"approveAfter": [1]}}, **IF_NEEDED)
     world.hosts["n1"].put(CONF, "right")
     world.hosts["n1"].put(SWAPPINESS, swappiness)
     world.wait(600)
     assert world.reason("Waiting") == "ApprovalRequired"
-    assert [*world.statuses().values()].count("complete") == complete
+    assert [*world.statuses().values()].count("complete") == 2

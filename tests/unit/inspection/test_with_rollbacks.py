@@ -90,3 +90,29 @@ def test_a_failed_repair_starts_no_rollback(world):
     world.outcomes["n1:os-1.0.0:post-interrupt"] = "fail"
     world.request_reboots()
     assert (world.says("RolledBack"), world.says("Stalled")) == (None, "TooManyFailures")
+
+
+@pytest.mark.parametrize("withdrawn", [{"interval": "24h"}, {"interval": "1h"}, None])
+def test_a_rollback_keeps_drift_detection_that_has_only_defaults(world, withdrawn):
+    """RBK-3."""
+    world.put(packages(driftDetection={"interval": "24h"}))
+    world.put(packages(**({"driftDetection": withdrawn} if withdrawn else {}), stageTimeout="5m"), "2.0.0")
+    world.rollback()
+    world.hosts["n2"].put(CONF, "drifted")
+    world.inspect_now()
+    assert world.says("Drifted")
+
+
+def test_the_agent_undoes_a_withdrawn_file_with_its_reboot_after_a_revert(world):
+    """RBK-4."""
+    world.put(packages(SYSCTL))
+    world.outcomes["n1:os-1.0.0:post-interrupt"] = "fail"
+    world.put(packages(**REBOOTS), health={"stableFor": "1s"})
+    world.outcomes.clear()
+    world.cr(packages=packages(SYSCTL) | {"driver": package()}, health={"stableFor": "1s"})
+    world.wait(600)
+    assert (world.boots, (world.hosts["n1"] / CONF).exists(), world.says("Ready")) == (
+        {"n1": 1},
+        False,
+        "NodesConverged",
+    )

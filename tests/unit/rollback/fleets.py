@@ -7,13 +7,14 @@ import msgspec
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.engine.history.requests import with_what_ran
 from nodewright.model.effective_spec import with_rollback
 from nodewright.model.node_history import changes_of
-from nodewright.model.revisions import Revision, last_good, owned_by, packages_of
+from nodewright.model.revisions import Revision, owned_by, packages_of
 from nodewright.model.rollback import Request, annotations_for
+from nodewright.model.rollback_target import default_target
 from nodewright.operator.admission.rollback_rules import edit_faults, rollback_warnings
 from nodewright.operator.admission.uninstall_rules import holders
-from nodewright.workloads.revisions import packages_digest
 from tests.unit.cli import plugin_world
 from tests.unit.engine.cluster import CR_NAME, spec_of
 from tests.unit.engine.guarded_world import Guarded
@@ -33,7 +34,7 @@ class Fleet(Guarded):
 
     def snapshot(self, cr=CR_NAME):
         crs = {name: with_rollback(each, self.revisions.values()) for name, each in self.crs.items()}
-        stored = tuple(self.revisions.values())
+        stored = tuple(each for each in self.revisions.values() if each.metadata.labels[keys.LABEL_NAME] == cr)
         return dataclasses.replace(super().snapshot(cr), cr=crs[cr], crs=tuple(crs.values()), revisions=stored)
 
     def _carry_out(self, cr, plan):
@@ -49,15 +50,15 @@ class Fleet(Guarded):
             del self.revisions[revision.metadata.name]
         if plan.history.annotations:
             self._write("annotate")
-            self._set(plan.history.annotations)
+            self._set(plan.history.annotations, cr)
         super()._carry_out(cr, plan)
 
     def create_job(self, body):
         self.created.append(body)
         return super().create_job(body)
 
-    def _set(self, annotations):
-        self.order(**{key.removeprefix(keys.PREFIX): text for key, text in annotations.items()})
+    def _set(self, annotations, cr=CR_NAME):
+        self.order(cr, **{key.removeprefix(keys.PREFIX): text for key, text in annotations.items()})
 
     def give(self, annotations):
         """Set annotations of the NodeWright by their full keys."""
@@ -65,8 +66,8 @@ class Fleet(Guarded):
         meta = replace(cr.meta, annotations=cr.meta.annotations | annotations)
         self.crs[CR_NAME] = dataclasses.replace(cr, meta=meta)
 
-    def stored(self):
-        return {each.revision: each for each in owned_by(self.crs[CR_NAME].meta, self.revisions.values())}
+    def stored(self, cr=CR_NAME):
+        return {each.revision: each for each in owned_by(self.crs[cr].meta, self.revisions.values())}
 
     def good(self):
         return sorted(number for number, each in self.stored().items() if each.record.good)
@@ -77,12 +78,13 @@ class Fleet(Guarded):
     def stages(self):
         return [job for job, _ in self.started]
 
-    def rollback(self, to=None):
+    def rollback(self, to=None, cr=CR_NAME):
         """Request a rollback, forget what ran before it, and run all that needs no time."""
-        cr, stored = self.crs[CR_NAME], list(self.stored().values())
-        target = self.stored()[to] if to else last_good(stored, other_than=packages_digest(cr.spec))
+        cr, stored = self.crs[cr], list(self.stored(cr).values())
+        nodes = list(self.nodes.values())
+        target = self.stored()[to] if to else default_target(cr.name, stored, packages_of(cr.spec), nodes)
         request = Request.of(stored[-1].revision, packages_of(cr.spec), target, time=self.stamp(), user="admin")
-        self._set(annotations_for(cr.meta, request))
+        self._set(annotations_for(cr.meta, with_what_ran(request, cr.name, cr.spec, stored, nodes)), cr.name)
         self.started.clear()
         self.run()
 

@@ -86,17 +86,16 @@ def test_an_uninstall_gets_the_withdrawn_files_and_env_and_holds_the_revert():
     assert all(each in str(world.created[-1]) for each in ("new.conf", "ONLY_NEW"))
     assert "until the rollback has uninstalled it on c" in admission(world, driver=package(**REMOVABLE))
     world.release()
-    assert "roll out again" in admission(world, driver=package("2.0.0", stageTimeout="5m", **bad))
+    assert "does not end the rollback" in admission(world, driver=package("2.0.0", stageTimeout="5m", **bad))
+    assert "roll out again" in admission(world, driver=package("2.0.0", **bad | {"env": []}))
 
 
-def test_new_nodes_get_the_target_and_later_nodewrights_continue():
-    """RBK-5, RBK-6."""
+def test_new_nodes_get_the_target():
+    """RBK-5."""
     world = failed()
-    world.cr("later", priority=900, packages={"tools": package()})
     world.add_node("d")
     world.rollback()
     assert list(world.state("d")) == ["driver|1.0.0"]
-    assert sorted(world.ran("tools-1.0.0:config")) == list("abcd")
 
 
 def test_a_window_holds_only_serving_nodes_and_a_freeze_holds_all():

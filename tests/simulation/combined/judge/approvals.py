@@ -12,6 +12,13 @@ class Approvals(Check):
         self._had_it: dict[Rollout, list[Host]] = {}
         """The hosts that had the revision when it returned, or needed no change. A repair makes them no canaries."""
         self._canaries: dict[Rollout, list[Host]] = {}
+        self._spared: set[Host] = set()
+        """The canaries that stayed in service."""
+
+    def _counting(self, rollout: Rollout) -> list[Host]:
+        """INS-7: a canary without an interrupt does not count while a node needs one."""
+        is_needed = any("file" in each.drift | each.seen_drift for each in self.record.nodes())
+        return [each for each in self._canaries[rollout] if not (is_needed and each in self._spared)]
 
     def revised(self, rollout: Rollout) -> Problems:
         # A node that is in progress, or already has the revision, may count as its first batch.
@@ -33,6 +40,7 @@ class Approvals(Check):
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
         if began > rollout.health_edited_at and host.had_ordinary(change) and not rollout.missing(host):
             self._canaries[rollout].append(host)
+            (self._spared.add if change.back_at is None else self._spared.discard)(host)
         return ()
 
     def started(self, start: Start) -> Problems:
@@ -45,7 +53,7 @@ class Approvals(Check):
         if "strategy" in compartment and not any(each in begun for each in record.hosts.values()):
             yield from self._first_batch(start, compartment["strategy"], peers)
         # Only a node that began with the current images and environment is a canary for them.
-        canaries = [each for each in self._canaries[rollout] if each in peers and begun[each] >= rollout.repackaged_at]
+        canaries = [each for each in self._counting(rollout) if each in peers and begun[each] >= rollout.repackaged_at]
         if not canaries or not rollout.health.get("approveAfter"):
             return
         first = min(at for each, at in begun.items() if record.compartment(rollout, each) == compartment)
@@ -60,7 +68,7 @@ class Approvals(Check):
                 rollout.paused or "Stalled" in rollout.conditions
             )
             if is_due and is_plain and "nodewright approve" not in str(rollout.conditions):
-                for canary in self._canaries[rollout]:
+                for canary in self._counting(rollout):
                     if record.compartment(rollout, canary) and self._others_wait(rollout, canary):
                         yield f"GUA-7 unannounced: {canary.name} has passed, and no condition asks to approve"
 

@@ -15,9 +15,10 @@ from tests.simulation.combined.judge.failures import Failures
 from tests.simulation.combined.judge.neighbours import Neighbours
 from tests.simulation.combined.judge.order import Order
 from tests.simulation.combined.judge.reasons import Reasons
-from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
 from tests.simulation.combined.judge.rollbacks import Rollbacks, in_effect
 from tests.simulation.combined.judge.stranding import Stranding
+from tests.simulation.combined.judge.withdrawals import is_still_withdrawn
 
 CHECKS = (
     Budget,
@@ -82,6 +83,8 @@ class Observer:
         before = _summary(rollout)
         conditions = status(stored).get("conditions", ())
         rollout.conditions = {each["type"]: each for each in conditions if each["status"] == "True"}
+        if "Ready" in rollout.conditions and record.known(rollout.edited_at):
+            rollout.was_ready.append(rollout.manifest["packages"])
         if _summary(rollout) not in (before, ""):
             self._note(f"{name} reports {_summary(rollout)}")
         self.call("published", rollout)
@@ -92,9 +95,16 @@ class Observer:
             self._note(f"{rollout.name} is rolled back: {request}")
             rollout.target = self.record.stored_packages(rollout.name, json.loads(request)["to"])
             rollout.requests, rollout.withdrawn = requests, rollout.differences
-            self.record.acted_at = self.record.now
+            self.record.acted_at = rollout.rolled_back_at = self.record.now
+            # A revision also completes without Ready, with an ignored or tainted node. Then the request must say it.
+            is_calm = all(each.disturbed_at == NEVER or each.changes for each in self.record.hosts.values())
+            rollout.resumes = rollout.has_new_target and (is_calm or json.loads(request).get("resumes", False))
         written = rollout.manifest["packages"]
-        rollout.withdrawn = {name: it for name, it in rollout.withdrawn.items() if request and written.get(name) == it}
+        rollout.withdrawn = {
+            name: each
+            for name, each in rollout.withdrawn.items()
+            if request and is_still_withdrawn(each, rollout.target.get(name), written.get(name))
+        }
 
     def node_written(self, name: str, node: Any, *, by_operator: bool) -> None:
         record = self.record

@@ -106,6 +106,9 @@ class Host:
     """Since when `busy`, `pdb`, `hook` or `pull` has stood in the way of a change."""
     drift: set[str] = field(default_factory=set)
     """What somebody has changed of a host package: its `file` or its `sysctl`."""
+    seen_drift: set[str] = field(default_factory=set)
+    seen_at: float = NEVER
+    """What the last inspection found to differ, and when."""
     lost_labels: dict[str, str] = field(default_factory=dict)
     is_off: bool = False
     serving_changed_at: float = NEVER
@@ -200,6 +203,11 @@ class Rollout:
     withdrawn: Spec = field(default_factory=dict)
     """The packages that are rolled back, as the manifest has them."""
     requests: str = ""
+    rolled_back_at: float = NEVER
+    resumes: bool = False
+    """The target was never complete, so the rollback waives nothing."""
+    was_ready: list[Spec] = field(default_factory=list)
+    """The packages with which the NodeWright was Ready."""
     created_at: float = NEVER
 
     @property
@@ -212,6 +220,11 @@ class Rollout:
         written = self.manifest["packages"]
         names = written.keys() | self.target.keys()
         return {name: written.get(name) for name in names if _bare(written.get(name)) != _bare(self.target.get(name))}
+
+    @property
+    def has_new_target(self) -> bool:
+        """Whether the NodeWright has never been Ready with the packages of the target."""
+        return _bare(self.target) not in map(_bare, self.was_ready)
 
     @property
     def rolls_back(self) -> bool:

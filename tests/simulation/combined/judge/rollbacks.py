@@ -9,7 +9,8 @@ def in_effect(rollout: Rollout) -> Spec:
     if not rollout.withdrawn:
         return rollout.manifest
     packages = dict(rollout.manifest["packages"])
-    for name, withdrawn in rollout.withdrawn.items():
+    for name in rollout.withdrawn:
+        withdrawn = packages.get(name)
         if name in rollout.target:
             packages[name] = rollout.target[name]
         elif withdrawn.get("uninstall", {}).get("enabled"):
@@ -17,7 +18,7 @@ def in_effect(rollout: Rollout) -> Spec:
         else:
             del packages[name]
     spec = rollout.manifest | {"packages": packages}
-    if rollout.rolls_back and "health" in spec:
+    if rollout.rolls_back and not rollout.resumes and "health" in spec:
         spec["health"] = {key: each for key, each in spec["health"].items() if key not in ("soak", "approveAfter")}
     return spec
 
