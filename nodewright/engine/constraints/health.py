@@ -171,7 +171,7 @@ def _under_check(situation: Situation) -> Iterator[HoldCondition]:
     for name, node in situation.facts.items():
         if node.awaits_health and node.health is not None and node.health.is_checked:
             groups[node.health.code].append(name)
-    for code, names in groups.items():
+    for code, names in sorted(groups.items()):
         more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
         yield HoldCondition("Waiting", code.value, f"{_DOING[code]}: {', '.join(sorted(names)[:_NAMES_SHOWN])}{more}")
 

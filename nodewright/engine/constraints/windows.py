@@ -19,6 +19,7 @@ from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.rollout.membership import Membership, membership_of
+from nodewright.engine.rollout.out_of_service import has_failed
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.maintenance import Maintenance
 from nodewright.model.reason import Code, Reason
@@ -113,9 +114,9 @@ class _Held:
 
 
 def _was_blocked_in_its_drain(node: NodeFacts) -> bool:
-    """Whether the node could resume under its cordon, after a hold or a taint stopped it before its first stage."""
-    is_resuming = membership_of(node) is Membership.RESUMING and node.pick is not None and not node.pick.has_failed
-    return is_resuming and node.own_cordon and not node.unproven
+    """Whether the node still has its cordon, although a hold or a taint stopped it before its first stage."""
+    is_stopped = membership_of(node) in (Membership.STOPPED, Membership.RESUMING) and not has_failed(node)
+    return is_stopped and node.own_cordon and not node.unproven
 
 
 def _knows_protected_pods(situation: Situation) -> bool:

@@ -180,3 +180,16 @@ def test_admission_names_the_invalid_field(others, field):
     """OTH-2, OTH-5, OTH-6."""
     spec = {"nodeSelector": POOL["nodeSelectors"], "otherControllers": others}
     assert [each.path for each in check_maintenance_policy({"spec": spec})] == [f"spec.otherControllers.{field}"]
+
+
+def test_a_freeze_ends_the_cordon_of_a_node_that_a_taint_blocked_before_its_first_stage():
+    """WIN-4, GUA-6: only a hold keeps such a cordon."""
+    world = shared("a")
+    world.cr(packages={"driver": package(**DRAINS)})
+    while not world.cordoned():
+        world.step()
+    world.taint("a", ("broken", "NoSchedule"))
+    world.run()
+    world.freeze()
+    world.run()
+    assert (world.ran(), world.cordoned()) == ("", [])
