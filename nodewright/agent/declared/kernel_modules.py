@@ -130,7 +130,7 @@ class Parameter(Value):
                 yield f"the module is built into the kernel, so a reboot resets {self._name}; {self._as_argument}"
         elif not self.paths(machine) and self._name not in _OF_EVERY_MODULE and machine.has("modinfo"):
             listed = machine.ask("modinfo", "--field=parm", "--", self._module)
-            if listed.code == 0 and not re.search(rf"^{re.escape(self._name)}:", listed.out, re.MULTILINE):
+            if listed.out and not re.search(rf"^{re.escape(self._name)}:", listed.out, re.MULTILINE):
                 yield f"modinfo lists no parameter {self._name}, and the kernel ignores unknown ones; check the name"
 
     def doubt(self, machine: Machine, record: Record) -> str:
