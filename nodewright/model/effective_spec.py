@@ -9,7 +9,7 @@ from typing import Any
 
 from nodewright.api import keys
 from nodewright.api.inspection import DriftMode, InterruptPolicy
-from nodewright.api.nodewright import NodeWrightSpec, Package, parse_nodewright_spec
+from nodewright.api.nodewright import KUBELET_REVERT_AFTER, NodeWrightSpec, Package, parse_nodewright_spec
 from nodewright.api.shape import Fault, entry
 from nodewright.api.validation import validate_nodewright
 from nodewright.model.not_undone import limits_of
@@ -101,6 +101,9 @@ def _with_interrupt(target: Mapping[str, Any], withdrawn: Mapping[str, Any]) -> 
     """Undoing a change needs the interrupt that made it live, even if the target has none or a weaker one."""
     theirs, own = withdrawn.get("interrupt"), target.get("interrupt")
     runs_again = any(target.get(key) != withdrawn.get(key) for key in ("version", "host"))
+    if runs_again and "host" in target and "revertAfter" not in target:  # it is protected like the change (RVT-7)
+        default = f"{KUBELET_REVERT_AFTER:.0f}s" if "kubelet" in withdrawn.get("host", ()) else None
+        target = {**target, "revertAfter": time} if (time := withdrawn.get("revertAfter", default)) else target
     if not runs_again or theirs is None:
         return target
     if withdrawn.get("interruptPolicy") != InterruptPolicy.IF_NEEDED:

@@ -242,7 +242,7 @@ class _Simulation:
             workloads = self._load_pods()
             await cluster.start(nodes=[name for name in nodes.names if name not in nodes.silent])
             assert cluster.kubelets is not None
-            cluster.kubelets.host = self._hosts.decide
+            cluster.kubelets.host = self._machines.decide
             if workloads is not None:
                 await asyncio.sleep(SETTLE_SECONDS)
             if self._request.start is not None:

@@ -372,6 +372,8 @@ class Evidence:
         before, after = entries(moment.old, self._cr), entries(moment.new, self._cr)
         for key, entry in after.items():
             was = before.get(key, {})
+            if "reverted" in entry:
+                continue  # the combined histories compare that with the host (RVT-6)
             if entry["state"] == "erroring" and was.get("state") != "erroring" and entry.get("run") not in self._guilty:
                 self.broken.append(f"{moment.name} {key} reads erroring, and nothing of run {entry.get('run')} failed")
 

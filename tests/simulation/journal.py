@@ -101,7 +101,7 @@ class Journal:
         if kind == "Lease" and not key.startswith("nodewright/"):
             return
         new = None if verb == "delete" else self._decoders[shelf].decode(stored.json)
-        if kind in ("Job", "Pod") and re.search(rb'/stage":"(pull|inspect)"', stored.json):
+        if kind in ("Job", "Pod") and re.search(rb'/stage":"(pull|inspect|confirm)"', stored.json):
             return  # these are no work on a node (WRK-2, INS-2)
         moment = Write(stored.version, time, kind, name, self.now.of(kind).get(name), new, self.by)
         self.now.apply(moment)

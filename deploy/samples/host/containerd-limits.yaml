@@ -16,6 +16,7 @@ spec:
       version: 1.0.0
       uninstall: {enabled: true}
       interrupt: {type: service, services: [containerd]}
+      revertAfter: 10m
       host:
         units:
           - name: containerd.service

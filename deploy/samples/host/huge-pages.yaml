@@ -15,6 +15,7 @@ spec:
       version: 1.0.0
       uninstall: {enabled: true}
       interrupt: {type: reboot}
+      revertAfter: 10m
       host:
         kernelArguments:
           - intel_iommu=on

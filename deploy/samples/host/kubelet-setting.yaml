@@ -15,6 +15,7 @@ spec:
       version: 1.0.0
       uninstall: {enabled: true}
       interrupt: {type: service, services: [kubelet]}
+      revertAfter: 10m
       host:
         kubelet:
           serializeImagePulls: false

@@ -92,6 +92,7 @@ def without_spec(cr: CR, pending: list[Node], other: Blocked | None) -> Blocked:
 
 
 _HOLDS: Final = frozenset({
+    Code.REVERTED,
     Code.IGNORED, Code.TAINT, Code.STAGE_FAILED, Code.DRAIN_TIMEOUT, Code.DRAIN_BLOCKED, Code.PROTECTED_PODS,
     Code.JOB_NAME_TAKEN, Code.JOB_REFUSED, Code.CONFIG_REFUSED, Code.WRITE_FAILED, Code.NEVER_ACKNOWLEDGED,
     Code.POD_NOT_CREATED, Code.POD_WAITING, Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO,

@@ -3,9 +3,12 @@
 from dataclasses import dataclass
 
 from nodewright.engine.node.cr_scope import NodeKeys
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.predecessors import has_to_uninstall
 from nodewright.engine.writes.leaving import carries, leave
+from nodewright.model import node_state
 from nodewright.model.node_plan import NodePlan
+from nodewright.model.node_state import Malformed, State
 from nodewright.model.objects import Job, Node, nodewright_uid
 from nodewright.model.snapshot import CR
 
@@ -14,8 +17,8 @@ from nodewright.model.snapshot import CR
 class NodeCleanup:
     """What a NodeWright's deletion still has to do on one node.
 
-    `pending` is True if the node has packages to uninstall. `plan` removes the NodeWright's Jobs and data from the
-    node.
+    `pending` is True if the node has packages to uninstall, or a change to confirm. `plan` removes the NodeWright's
+    Jobs and data from the node.
     """
 
     node: Node
@@ -29,8 +32,19 @@ def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node, *, is_held: bool = Fal
     own, spec = NodeKeys.of(cr.name), cr.spec or cr.legible
     own_jobs = tuple(job for job in jobs if nodewright_uid(job) == cr.meta.uid)
     unfinished = tuple(job for job in own_jobs if not job.finished)
-    pending = spec is not None and has_to_uninstall(cr.name, spec, node)
+    pending = (spec is not None and has_to_uninstall(cr.name, spec, node)) or _is_unconfirmed(cr, node)
     plan = None
     if not pending and (unfinished or own.state in node.metadata.annotations or carries(own, node)):
         plan = leave(own, node, own_jobs, why="its NodeWright is being deleted", forget_state=True, is_held=is_held)
     return NodeCleanup(node, pending, unfinished, plan)
+
+
+def _is_unconfirmed(cr: CR, node: Node) -> bool:
+    """Whether a pod can still keep the host from reverting a change after the node is back in service (RVT-3)."""
+    text = node.metadata.annotations.get(NodeKeys.of(cr.name).state, "")
+    if "unconfirmed" not in text or cr.spec is None or not is_ready(node):
+        return False
+    entries = node_state.parse(text)
+    if isinstance(entries, Malformed) or not cr.spec.node_selector_matcher(node.metadata.labels):
+        return False
+    return any(entry.unconfirmed and entry.state is not State.UNKNOWN for entry in entries.values())

@@ -18,6 +18,7 @@ from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.membership import membership_by
 from nodewright.engine.rollout.rollout_state import is_published, is_void
 from nodewright.engine.writes.config_updates import unwritable
+from nodewright.engine.writes.confirmations import release_plan
 from nodewright.engine.writes.foreign_configmaps import is_left
 from nodewright.engine.writes.job_cleanup import marks
 from nodewright.engine.writes.leaving import await_reboot, leave
@@ -108,6 +109,9 @@ def leavers(cache: NodeCache, snapshot: Snapshot, now: float = 0.0) -> Leavers:
         if not record.carries and not record.jobs:
             continue
         jobs = _own_jobs(snapshot, record)
+        if record.carries and (release := release_plan(cache.scope, record.node, jobs, snapshot)) is not None:
+            plans += [] if release.empty else [msgspec.structs.replace(release, pick=_pick(cache.scope, record))]
+            continue
         is_held = bool(cache.scope.neighbours.holds(record.node))
         plan = (
             leave(cache.scope.keys, record.node, jobs, why="its node is no longer selected", is_held=is_held)

@@ -113,6 +113,7 @@ def _rebooted(scope: Scope, facts: NodeFacts, then: str, jobs: Iterable[Job]) ->
         asks_to_cordon=False,
         rebooted=True,
         own_reboot=own,
+        confirmations=(),
     )
 
 
@@ -127,14 +128,19 @@ def _reset(scope: Scope, entries: NodeState, interrupted: str) -> NodeState:
     """
     kept: dict[str, Entry] = {}
     for key, entry in entries.items():
-        if entry.stage.is_uninstall:
+        if entry.stage.is_uninstall or entry.is_reverted:
             kept[key] = msgspec.structs.replace(entry, before_uninstall=None)
         elif interrupted and _is_settled(scope, entry, interrupted):
             kept[key] = msgspec.structs.replace(_again(scope, entry), boot_id=interrupted)
-        elif _may_be_uninstalled(scope, entry) and entry.may_be_installed and entry.state is not State.UNKNOWN:
+        elif _is_remembered(scope, entry) and entry.may_be_installed and entry.state is not State.UNKNOWN:
             owes = scope.spec.packages[entry.name].interrupt is not None
             kept[key] = msgspec.structs.replace(_again(scope, entry), interrupt_pending=owes)
     return kept
+
+
+def _is_remembered(scope: Scope, entry: Entry) -> bool:
+    """Whether the entry must stay. Under its old identity, the host rejects a change that it has reverted (RVT-6)."""
+    return _may_be_uninstalled(scope, entry) or bool(entry.unconfirmed and entry.name in scope.spec.packages)
 
 
 def _may_be_uninstalled(scope: Scope, entry: Entry) -> bool:

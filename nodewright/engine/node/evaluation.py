@@ -12,6 +12,7 @@ import msgspec
 from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.config_changes import ConfigTarget, is_of_unknown_config
+from nodewright.engine.node.confirmations import confirmations_of, follow_confirmations
 from nodewright.engine.node.cordon_needs import (
     behind_drain,
     comes_to_interrupt,
@@ -86,12 +87,13 @@ def evaluate(
     own_pick = pick.pick_of(scope.name, node)
     request = None if own_pick is None else own_pick.reboot
     views = follow_reboots(scope.settings, node, before, views, overdue=request is not None and request.overdue)
+    state, views, reverts = follow_confirmations(scope, node, before, views)
     at_work = [view for view in views.own if not view.job.finished]
     unfinished = bool(at_work)
     ignored = node.metadata.labels.get(keys.IGNORE_LABEL) == "true"
     work = Work(before, before, views)
     if malformed is None:
-        work = work_of(scope, node, before, views, held, configs, reruns=reruns, ignored=ignored)
+        work = work_of(scope, node, state, views, held, configs, reruns=reruns, ignored=ignored)
     entries, unsent, views, ended, packages, group, inspected = work
     own_cordon = annotations.get(scope.keys.cordon) == "true"
     left = [package for package in packages if package.progress not in _THROUGH]
@@ -130,7 +132,7 @@ def evaluate(
         malformed=malformed,
         jobs=views,
         packages=packages,
-        ended=ended,
+        ended=ended + reverts,
         pick=own_pick,
         ignored=ignored,
         untolerated=untolerated,
@@ -168,6 +170,7 @@ def evaluate(
         and (cordon_begun or any(behind_drain(scope, p) for p in startable)),
         awaits_reboot=awaits_reboot,
         inspected=inspected,
+        confirmations=confirmations_of(scope, node, entries, views),
         has_notice=scope.neighbours.has_notice(node),
         hold=hold,
         waived=waived,
@@ -235,9 +238,10 @@ def _is_being_interrupted(views: NodeJobs) -> bool:
 
 def warnings_of(node: Node, views: NodeJobs) -> tuple[StageWarning, ...]:
     """Return the warnings about the node's stuck stages, including warnings that apply only from a future time."""
-    if not views.own and not views.abandoned:
+    own = views.own + views.confirmations
+    if not own and not views.abandoned:
         return ()
-    return (*find_unresponsive(node, views.own), *find_stage_warnings(node, views.own, views.abandoned))
+    return (*find_unresponsive(node, own), *find_stage_warnings(node, own, views.abandoned))
 
 
 def _state_of(scope: Scope, node: Node, last: NodeFacts | None) -> tuple[NodeState, str | None]:

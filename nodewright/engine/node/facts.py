@@ -4,6 +4,7 @@ from enum import Enum, auto
 
 import msgspec
 
+from nodewright.engine.node.confirmations import Confirmation
 from nodewright.engine.node.findings import Inspected
 from nodewright.engine.node.interrupt_group import Group
 from nodewright.engine.node.job_views import NodeJobs
@@ -124,6 +125,8 @@ class NodeFacts(msgspec.Struct, frozen=True, eq=False, gc=False):
     """Another controller holds the node, so no change starts, no check passes and the cordon stays (OTH-5)."""
     waived: tuple[Taint, ...] = ()
     """The taints that only a rollback tolerates (RBK-5)."""
+    confirmations: tuple[Confirmation, ...] = ()
+    """The Jobs without which the host would revert a change (RVT-3)."""
 
     @property
     def is_blocked(self) -> bool:

@@ -12,7 +12,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Evidence, by_owner, has_not_begun, is_refusal, judge
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Job, Node, Pod
-from nodewright.workloads.claims import Claim, claim_of, package_label
+from nodewright.workloads.claims import Claim, claim_of, confirmation_name, package_label
 from nodewright.workloads.inputs import matches
 
 
@@ -42,6 +42,8 @@ class JobView(msgspec.Struct, frozen=True, gc=False):
     """The reboot Job is unfinished, and the host has begun to shut down. The Job succeeds after the boot."""
     same_agent: bool = False
     """The spec still has the version and the `agentImageOverride` of this reboot Job."""
+    unconfirmed: bool = False
+    """The Job has succeeded, and is shown as running until a pod has confirmed its change (RVT-3)."""
 
     @property
     def name(self) -> str:
@@ -73,6 +75,8 @@ class NodeJobs(msgspec.Struct, frozen=True, gc=False):
     interrupts: tuple[JobView, ...] = ()
     names: Mapping[str, JobView] = msgspec.field(default_factory=dict)
     abandoned: tuple[Pod, ...] = ()
+    confirmations: tuple[JobView, ...] = ()
+    """The Jobs that confirm a host's change. They are in `working`, but not in `own` (RVT-3)."""
 
     def named(self, name: str) -> JobView | None:
         """Return the NodeWright's Job with that name, or None."""
@@ -160,12 +164,12 @@ def view_jobs(
             strays.append(job)
         else:
             own.append(_view(scope, job, claim, its_pods))
+    abandoned = _abandoned(owned, jobs, strays)
+    working, confirmations = _working(own, abandoned), tuple(view for view in own if view.claim.confirms)
+    own = [view for view in own if not view.claim.confirms] if confirmations else own
     interrupts = tuple(view for view in own if view.claim.stage.is_interrupt)
     names = {view.job.metadata.name: view for view in own}
-    abandoned = _abandoned(owned, jobs, strays)
-    return NodeJobs(
-        tuple(own), tuple(strays), frozenset(taken), _working(own, abandoned), interrupts, names, abandoned=abandoned
-    )
+    return NodeJobs(tuple(own), tuple(strays), frozenset(taken), working, interrupts, names, abandoned, confirmations)
 
 
 def _are_same(before: tuple[Pod, ...], now: tuple[Pod, ...]) -> bool:
@@ -209,6 +213,10 @@ def _is_somebody_elses(scope: Scope, job: Job, claim: Claim) -> bool:
 def _is_claimed(scope: Scope, node: Node, job: Job, claim: Claim) -> bool:
     """Whether the Job's name matches its labels. They stop matching if a user edits the labels (CON-13)."""
     name, stage = job.metadata.name, claim.stage.value
+    if claim.confirms:
+        said = described(job)
+        about = {"package": said.name, "version": said.version, "run": claim.run}
+        return name == confirmation_name(cr=scope.name, **about, node=node.name)
     if claim.stage.is_interrupt:
         return any(
             name == keys.interrupt_job_name(cr=scope.name, stage=stage, interrupt_type=each.value, node=node.name)

@@ -64,6 +64,8 @@ def followed(
         if request is not None or (view.terminating and not view.pods):
             return request
         return _request(boot_id, seconds(view.job.metadata.creation_timestamp), view.job.spec.active_deadline_seconds)
+    if request is not None and request.overdue and not view.job.finished:
+        return request  # a Job fails only once its node is back, whose clock may not show that it was late
     if request is None or is_back(request, node) or view.reboot is Reboot.NOT_CONFIRMED:
         return None
     if view.evidence.verdict is Verdict.COMPLETE:

@@ -31,6 +31,8 @@ class Ended(msgspec.Struct, frozen=True):
     others: tuple[str, ...] = ()
     unconfirmed: bool = False
     """The stage is a reboot after which the boot ID stayed the same (SAF-5)."""
+    reverted: str = ""
+    """What the host has reverted (RVT-6)."""
 
 
 class Recorded(msgspec.Struct, frozen=True):

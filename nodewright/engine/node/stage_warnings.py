@@ -58,7 +58,7 @@ def find_stage_warnings(
     for view in views:
         if view.terminating:
             found.append(not_deleted(view.job, node.name))
-        elif view.reboot is not None:
+        elif view.reboot is not None or view.unconfirmed:
             continue  # the Job has succeeded and needs no pod (SAF-5)
         elif not view.job.finished and view.evidence.verdict is Verdict.RUNNING and not view.job.spec.suspend:
             own = [pod for pod in view.pods if pod.status.phase in ("", "Pending", "Running")]

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from nodewright.engine.node.confirmations import revert_message
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.job_views import JobView, Reboot
@@ -34,8 +35,11 @@ def is_stale(scope: Scope, view: JobView, entries: NodeState, labelled: Mapping[
     """
     if view.terminating:
         return None
+    entry = labelled.get(view.claim.package)
+    if entry is not None and entry.is_reverted and (view.job.finished or revert_message(view)):
+        return None  # its log has the cause (RVT-6)
     if not view.job.finished:  # a merged interrupt's Job belongs to the winner (INT-15)
-        return _unfinished_is_stale(scope, view, labelled.get(view.claim.package))
+        return _unfinished_is_stale(scope, view, entry)
     return _finished_is_stale(view, _spoken_for(view, entries, labelled)) if view.claim.marked else None
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from nodewright.engine.node.confirmations import with_revert
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.install_lane import package_facts
 from nodewright.engine.node.interrupt_group import Group
@@ -31,7 +32,7 @@ def packages_of(
             entry = package_facts(scope, name, entries, views, node=node.name, done=done, held=reason)
         if entry.progress is Progress.COMPLETE:
             done[name] = scope.spec.packages[name].version
-        facts.append(entry)
+        facts.append(with_revert(entry, views))
     return tuple(facts)
 
 

@@ -168,12 +168,18 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
     for name in set(names) - blocked.keys():  # an edit or a rollback has given these new work, which has not begun
         if (state := result.facts[name].health) and state.phase is HealthPhase.FAILED and not result.facts[name].failed:
             unhealthy[name] = state
+    reverted = {
+        name: package.reason.text
+        for name in names
+        for package in result.facts[name].packages
+        if package.reason is not None and package.reason.code is Code.REVERTED
+    }
     for name in names:
         for package in result.facts[name].packages:
             if package.reason is not None and package.reason.code is Code.STAGE_FAILED:
                 failed = uninstalls if package.reason.stage in _UNINSTALLS else stages
                 failed.setdefault(name, set()).add(package.name)
-        if name not in late and name not in uninstalls and name not in unhealthy and name not in blocked:
+        if not any(name in each for each in (late, uninstalls, unhealthy, blocked, reverted)):
             stages.setdefault(name, set())
     texts = []
     if blocked:
@@ -185,6 +191,13 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
         problem = f"{where} failed the health checks ({first}: {unhealthy[first].failure_text})"
         is_down = all(is_silent(result.facts[name].node) for name in unhealthy)
         texts.append((problem, WAY_OUT if is_down else "apply a fix, or use kubectl nodewright health retry or accept"))
+    if reverted:
+        first, where = min(reverted), first_names(list(reverted), "node")
+        problem = f"{where} failed with the reason {Code.REVERTED.value} ({first}: {reverted[first]})"
+        texts.append((problem, "change the package, or rerun it"))
+    if silent := {name: stages.pop(name) for name in list(stages) if is_silent(result.facts[name].node)}:
+        where = f"{_whose(silent)} failed permanently on {first_names(list(silent), 'node')}"
+        texts.append((f"stages{where}, where the kubelet does not respond", WAY_OUT))
     if stages:
         where = f"{_whose(stages)} failed permanently on {first_names(list(stages), 'node')}"
         texts.append(

@@ -34,7 +34,7 @@ def marks(settings: PlanSettings, jobs: NodeJobs) -> tuple[JobMark, ...]:
     """
     return tuple(
         JobMark(v.job, settings.ttl_succeeded if v.evidence.verdict is Verdict.COMPLETE else settings.ttl_failed)
-        for v in jobs.own
+        for v in jobs.own + jobs.confirmations
         if v.job.finished and not v.claim.marked and not v.terminating
     )
 
@@ -195,12 +195,15 @@ def suspends(context: Context, facts: NodeFacts, gate: Gate, leaving: set[str]) 
     wanted = context.suspend
     if not wanted and not may_resume(context, gate):
         return ()
+    if not wanted and any(not view.job.finished for view in facts.jobs.confirmations):
+        return ()  # its pod would stop the countdown that the resumed Job starts (RVT-3)
     return tuple(
         JobSuspend(v.job, wanted)
         for v in facts.jobs.own
         if not v.job.finished
         and not v.terminating
         and v.reboot is None
+        and not v.unconfirmed
         and v.job.spec.suspend is not wanted
         and v.job.metadata.uid not in leaving
     )

@@ -21,6 +21,7 @@ from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import stalls_at
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.change_labels import label_changes
+from nodewright.engine.writes.confirmations import confirmation_creates, confirmation_deletes
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.drain_keys import drain_annotations
 from nodewright.engine.writes.findings import findings_annotation
@@ -66,7 +67,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     changed = {**owed_after_reset(facts, decision), **starts.entries}
     entries = {**facts.entries, **changed} if changed else facts.entries
     status = node_status(facts, decision, context.mode)
-    deletes = job_deletes(context, facts, decision, gate, wakes)
+    deletes = job_deletes(context, facts, decision, gate, wakes) + confirmation_deletes(facts)
     leaving = {delete.job.metadata.uid for delete in deletes}
     own_pick = decision.pick or facts.valid_pick
     readable = facts.malformed is None
@@ -75,13 +76,15 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
         suspends=suspends(context, facts, gate, leaving),
         metadata=_metadata(context, facts.node) if starts.creates or lost_metadata(context, facts) else None,
         patch=_patch(context, facts, decision, gate, starts, entries, status),
-        creates=tuple(starts.creates),
+        creates=(*starts.creates, *confirmation_creates(context, facts, starts, wakes)),
         marks=marks(context.scope.settings, facts.jobs) if readable else (),
         conditions=_conditions(context.scope, facts, entries),
         verdicts=verdicts(facts) if readable else (),
         nudges=nudges(context, facts, leaving, wakes),
         job_deletes=deletes,
-        pod_deletes=tuple(PodDelete(pod) for view in facts.jobs.own for pod in view.evidence.surplus),
+        pod_deletes=tuple(
+            PodDelete(pod) for view in facts.jobs.own + facts.jobs.confirmations for pod in view.evidence.surplus
+        ),
         evictions=starts.evictions,
         events=_events(context.cr.name, facts, readable=readable) + health_events(context, facts),
         pick=decision.pick if decision.gives_back else own_pick,

@@ -32,8 +32,10 @@ def stage_events(cr: str, node: str, ended: Iterable[Ended]) -> tuple[Event, ...
         type_ = EventType.NORMAL if end.succeeded else EventType.WARNING
         reason = STAGE_REASONS.get(end.stage, "Apply")
         how = "completed" if end.succeeded else "failed permanently"
+        if end.reverted:
+            reason, how = Code.REVERTED.value, "was reverted by the host"
         named = ", ".join((f"package{'s' if end.others else ''} {end.package} {end.version}", *end.others))
-        note = f"{named}: {end.stage} {how} on {node}"
+        note = f"{named}: {end.stage} {how} on {node}{end.reverted and f' ({end.reverted})'}"
         events.append(Event(type_, reason, end.stage.value, f"{note} for NodeWright {cr}", node=node))
         events.append(Event(type_, reason, end.stage.value, note, series="stages" if end.succeeded else None))
         if end.unconfirmed:

@@ -12,6 +12,7 @@ from nodewright.engine.disruption.cordon import takes
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.disruption.drain_reason import why_drain, with_taint_hint
 from nodewright.engine.disruption.gate import Gate
+from nodewright.engine.node.confirmations import starting
 from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
@@ -30,6 +31,7 @@ from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.withdrawn import replaces
 from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
+from nodewright.workloads.confirmations import with_members, with_protection
 from nodewright.workloads.interrupt_jobs import interrupt_job
 from nodewright.workloads.jobs import stage_job
 from nodewright.workloads.tolerations import tolerating
@@ -190,7 +192,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         generation=generation,
         config=configmaps.config_digest(data),
     )
-    starts.entries[entry.key] = entry
+    starts.entries[entry.key] = entry = starting(entry, package)
     body = stage_job(
         cr=context.cr,
         package_name=package_facts.name,
@@ -204,6 +206,8 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         data=data,
         crs=context.snapshot.crs,
     )
+    if entry.unconfirmed:
+        body = with_protection(body, context.cr, _with_undo(package, entry), entry, settings)
     return JobCreate(package_facts.job_name, body, package_facts.name, package_facts.stage.value, run)
 
 
@@ -275,7 +279,7 @@ def _start_interrupt(
         unproven=context.snapshot.unproven.get(group.job_name, 0),
         traceparent=context.snapshot.traceparent,
     )
-    return JobCreate(group.job_name, body, package.name, group.stage.value, run)
+    return JobCreate(group.job_name, with_members(body, context.cr, members), package.name, group.stage.value, run)
 
 
 def _of_this_cr(scope: Scope, entry: Entry) -> Entry:

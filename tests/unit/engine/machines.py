@@ -248,6 +248,7 @@ class Machines:
     def suspend(self, name: str, *, on: bool) -> None:
         """Set `spec.suspend`; the pod of a suspended Job is deleted and none of its attempts is spent (JOB-16)."""
         job = self.jobs[name]
+        job = replace(job, metadata=replace(job.metadata, generation=job.metadata.generation + 1))
         if on:
             pod = self.pod_of(job)
             if pod is not None:

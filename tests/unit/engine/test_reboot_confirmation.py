@@ -264,3 +264,23 @@ def test_an_unconfirmed_reboot_is_never_recorded_on_the_way_out(way):
     world.run()
     assert [what for what, _ in world.started].count(REBOOT) == 2
     assert world.job(REBOOT).metadata.annotations[keys.BOOT_ID] == "old"
+
+
+@pytest.mark.parametrize("skew", [0, -2700])
+def test_a_node_that_returns_after_the_deadline_continues_whatever_its_clock_says(skew):
+    """SAF-5: the Job reads Failed only after the node is back, because its kubelet must end the pod."""
+    world = World("n1")
+    world.boot("n1", "old")
+    world.outcomes[REBOOT] = "hang"
+    world.cr(packages=kernel())
+    world.run()
+    world.boot("n1", "old", ready="Unknown")
+    world.now += 3600
+    world.fail_target(world.job(REBOOT).metadata.name, "DeadlineExceeded")
+    world.settle()
+    world.now += 60 + skew
+    world.boot("n1", "new")
+    world.now -= skew
+    world.settle()
+    world.run()
+    assert world.status("n1") == "complete"

@@ -1,0 +1,93 @@
+"""Which Jobs the engine plans for an unconfirmed or reverted change."""
+
+import dataclasses
+
+import pytest
+
+from nodewright.agent.revert_contract import REVERTED
+from tests.unit.engine.machines import ended
+from tests.unit.engine.world import SETTINGS, World
+
+CONFIRM, INTERRUPT = "n1:os-1.0.0:confirm", "n1:os-1.0.0:interrupt"
+PACKAGE = {"version": "1.0.0", "revertAfter": "1m", "host": {"sysctls": {"vm.swappiness": 1}}}
+RESTARTS = PACKAGE | {"interrupt": {"type": "service", "services": ["a"]}}
+
+
+class Modes(World):
+    """Notes the mode of each confirming Job."""
+
+    def __init__(self, package, hang, **settings):
+        super().__init__("n1", settings=dataclasses.replace(SETTINGS, **settings))
+        self.modes, self.outcomes[hang] = [], "hang"
+        self.boot("n1", "first")
+        self.cr(packages={"os": package})
+        self.run()
+
+    def create_job(self, body):
+        first = body["spec"]["template"]["spec"]["initContainers"][0]
+        self.modes += first["args"][:1] if first["name"] == "confirm" else []
+        return super().create_job(body)
+
+    def report_revert(self):
+        job = self.job(CONFIRM)
+        self._end_pod(job, "Failed", (ended(REVERTED),))
+        self._finish(job, "Failed", "PodFailurePolicy")
+        self.run()
+
+
+def test_a_change_is_complete_only_when_it_is_confirmed():
+    """RVT-3"""
+    world = Modes(PACKAGE, CONFIRM)
+    assert (world.stages("n1"), world.status("n1")) == ({"os|1.0.0": "config/in_progress"}, "in_progress")
+    world.order(pause="true")
+    world.run()
+    assert not world.job(CONFIRM).spec.suspend
+    world.succeed(CONFIRM)
+    world.run()
+    assert (world.status("n1"), world.state("n1")["os|1.0.0"].unconfirmed, world.modes) == ("complete", "", ["confirm"])
+
+
+def test_a_paused_change_is_held_once_for_each_pause_and_boot():
+    """RVT-3"""
+    world = Modes(RESTARTS, INTERRUPT)
+    for pause in ("true", None, "true"):
+        world.order(pause=pause)
+        world.run()
+    world.boot("n1", "second")
+    world.run()
+    assert world.modes == ["hold"] * 4
+
+
+@pytest.mark.parametrize("patch", [{"packages": {}}, {"nodeSelectors": {"matchLabels": {"no": "node"}}}])
+def test_a_change_that_no_stage_will_finish_is_released(patch):
+    """RVT-3"""
+    world = Modes(RESTARTS, INTERRUPT)
+    world.cr(**{"packages": {"os": RESTARTS}} | patch)
+    world.run()
+    assert (world.modes, world.state("n1")["os|1.0.0"].unconfirmed) == (["hold", "release"], "")
+    assert not world.nodes["n1"].spec.unschedulable
+
+
+def test_neither_a_reboot_nor_an_expired_job_applies_a_reverted_change_again():
+    """RVT-6"""
+    world = Modes(PACKAGE, CONFIRM, reapply_on_reboot=True)
+    world.report_revert()
+    started = list(world.started)
+    for name in list(world.jobs):
+        world.drop(name)
+    world.boot("n1", "second")
+    world.run()
+    assert (world.status("n1"), world.started) == ("erroring", started)
+    assert {event.node for event in world.events if event.reason == "Reverted"} == {"n1", None}
+
+
+def test_a_reboot_before_the_confirmation_keeps_the_identity_of_the_change():
+    """RVT-6: by that identity, a host that has reverted rejects the packages that `REAPPLY_ON_REBOOT` applies."""
+    world = Modes(PACKAGE, CONFIRM, reapply_on_reboot=True)
+    change = world.state("n1")["os|1.0.0"].unconfirmed
+    world.boot("n1", "second")
+    world.settle()
+    world.outcomes = {"n1:os-1.0.0:config": "hang"}
+    world.run()
+    assert [what for what, _ in world.started].count("n1:os-1.0.0:config") == 2
+    assert world.state("n1")["os|1.0.0"].unconfirmed == change
