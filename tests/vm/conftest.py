@@ -1,4 +1,4 @@
-"""All tests share one guest. Each uses names of its own, and restores what would disturb another test."""
+"""The tests of a guest share it. Each uses names of its own, and restores what would disturb another test."""
 
 import json
 import os
@@ -16,9 +16,14 @@ from tests.vm.quick import Quick
 from tests.vm.world import open_world
 
 
+def _variant(item):
+    return (item.callspec.params.get("variant") if hasattr(item, "callspec") else None) or ""
+
+
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items):
-    """Run the full mode last, because a running kubelet slows the guest down."""
-    items.sort(key=lambda item: "joined" in item.fixturenames)
+    """Run one guest after the other, and its full mode last, because a running kubelet slows the guest down."""
+    items.sort(key=lambda item: (_variant(item), "joined" in item.fixturenames))
     for item in items:
         if item.path.is_relative_to(Path(__file__).parent):
             item.add_marker(pytest.mark.timeout(3600, func_only=True))
@@ -30,11 +35,18 @@ def pytest_runtest_setup():
 
 
 @pytest.fixture(scope="session")
-def site(request):
+def variant(request):
+    """None for the plain Debian guest. `tests.vm.guest.on_both_guests` and `on_the_selinux_guest` choose another."""
+    return getattr(request, "param", None)
+
+
+@pytest.fixture(scope="session")
+def site(request, variant):
     """The built guest, a temporary folder and the keeper of all processes, inside the isolated network."""
-    built = machine.built_guest()
+    built = machine.built_guest(variant)
     if any("joined" in item.fixturenames for item in request.session.items):
         request.getfixturevalue("control_plane_programs")  # their build needs the outside network
+    machine.built_guest()  # it has the bases of the images
     folder = Path(tempfile.mkdtemp(prefix="nodewright-vm-"))
     with machine.isolated_network(), closing(Keeper(folder, remove_folder=True)) as keeper:
         yield built, folder, keeper
@@ -49,7 +61,7 @@ def guest(site):
 
 @pytest.fixture(scope="session")
 def images(site):
-    return Images(*site)
+    return Images(machine.built_guest(), *site[1:])
 
 
 @pytest.fixture(scope="session")

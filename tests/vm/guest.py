@@ -9,9 +9,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from controller_runtime.testing.control_plane import Keeper
 from tests.patience import Deadline
 from tests.vm.machine import ADDRESS, GUEST_ADDRESS, may_use_kvm, run
+
+on_both_guests = pytest.mark.parametrize("variant", [None, "selinux"], ids=["debian", "selinux"], indirect=True)
+on_the_selinux_guest = pytest.mark.parametrize("variant", ["selinux"], indirect=True)
 
 
 class Guest:

@@ -51,9 +51,13 @@ def may_use_kvm() -> bool:
     return bool(flags & {"vmx", "svm"}) and not os.environ.get("NODEWRIGHT_VM_EMULATE")
 
 
-def built_guest() -> Path:
-    """Return the folder with the results of `build.sh`. Build them if they are not in the cache."""
-    folder = _cached()
+def built_guest(variant: str | None = None) -> Path:
+    """Return the folder with the results of `build.sh`. Build them if they are not in the cache.
+
+    `variant` names a script beside `build.sh`, such as `selinux`.
+    """
+    scripts = [_BUILD.with_stem(variant)] if variant else []
+    folder = _cached(*scripts)
     folder.parent.mkdir(parents=True, exist_ok=True)
     with folder.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -62,7 +66,8 @@ def built_guest() -> Path:
             shutil.rmtree(partial, ignore_errors=True)
             conda = partial / "conda"
             run("micromamba", "create", "-qy", "-p", conda, "--override-channels", "-c", "conda-forge", _KUBELET)
-            run("unshare", "--mount", _BUILD, partial, conda / "bin/kubelet")  # a killed build leaves no mounts
+            # In its own namespace, a killed build leaves no mounts.
+            run("unshare", "--mount", _BUILD, partial, conda / "bin/kubelet", *scripts)
             shutil.rmtree(conda)
             partial.rename(folder)
     return folder
@@ -95,6 +100,7 @@ def run(*command: str | Path) -> bytes:
     return done.stdout
 
 
-def _cached() -> Path:
-    digest = hashlib.sha256(_BUILD.read_bytes() + _KUBELET.encode()).hexdigest()[:16]
+def _cached(*scripts: Path) -> Path:
+    recipe = b"".join(each.read_bytes() for each in (_BUILD, *scripts))
+    digest = hashlib.sha256(recipe + _KUBELET.encode()).hexdigest()[:16]
     return cache_folder().parent.parent / "vm" / digest
