@@ -1,5 +1,8 @@
 """Host packages through the operator, with the guest as a node."""
 
+from tests.vm import kubelet
+from tests.vm.guest import on_both_guests
+
 
 def test_the_starter_sets_its_sysctl_explains_a_bad_value_and_restores_the_original(world, guest):
     """HST-2, HST-4, HST-9."""
@@ -33,3 +36,28 @@ def test_sysctls_a_unit_and_kernel_arguments_need_exactly_one_reboot(world, gues
     shown = "sysctl -n kernel.shmmni; systemctl is-active nw-together; grep -o nw.together /proc/cmdline"
     assert guest.sh(f"{shown}; cat /etc/nw-token").split() == ["6000", "active", "nw.together", "hunter2"]
     assert (guest.boots(), world.is_cordoned()) == (boots + 1, False)
+
+
+@on_both_guests
+def test_max_pods_raises_the_capacity_across_a_reboot_until_it_is_removed(world, guest, variant):
+    """CFG-2."""
+
+    def roll_out(host):
+        interrupt = {"type": "service", "services": ["kubelet"]}
+        world.apply("pods", packages={"pods": {"version": "1.0.0", "interrupt": interrupt, "host": host}})
+        world.wait_complete("pods", within=900)
+
+    def capacity():
+        return int(world.node()["status"]["capacity"]["pods"]), kubelet.in_force(guest)["maxPods"]
+
+    original, boots = 58 if variant else 110, guest.boots()
+    assert capacity() == (original, original)
+    roll_out({"kubelet": {"maxPods": 200}})
+    assert capacity() == (200, 200)
+    since = world.revision()
+    guest.reboot()
+    world.wait_ready()
+    assert capacity() == (200, 200)
+    assert {each["status"]["capacity"]["pods"] for each in world.changes("nodes", since)} == {"200"}
+    roll_out({})
+    assert (capacity(), guest.boots(), world.is_cordoned()) == ((original, original), boots + 1, False)
