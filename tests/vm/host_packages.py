@@ -32,9 +32,13 @@ def observe(guest, commands):
 
 
 def apt_repository(guest, *packages):
-    """Offer the guest's spare packages, and a new one for each (name, version, dependencies)."""
+    """Offer the guest's spare packages, and a new one for each (name, version, dependencies).
+
+    A new package also provides `<name>-virtual`.
+    """
     for name, version, depends in packages:
         control = f"Package: {name}\nVersion: {version}\nArchitecture: all\nMaintainer: tests\nDescription: test\n"
+        control += f"Provides: {name}-virtual\n"
         guest.sh(f"""
 rm -rf /tmp/deb; mkdir -p /tmp/deb/DEBIAN /tmp/deb/etc; cd /tmp/deb
 printf '{control}{depends and f"Depends: {depends}"}\\n' >DEBIAN/control
@@ -46,8 +50,9 @@ chmod 755 DEBIAN/postinst; dpkg-deb -Znone -b . /srv/debs
 
 
 def dnf_repository(guest, name, *versions):
+    """Offer versions of an empty package, which also provides `<name>-virtual`."""
     spec = f"Name: {name}\nVersion: %v\nRelease: 1\nSummary: test\nLicense: none\nBuildArch: noarch\n"
-    guest.write("/tmp/test.spec", f"{spec}%description\n%files\n")
+    guest.write("/tmp/test.spec", f"{spec}Provides: {name}-virtual\n%description\n%files\n")
     for version in versions:
         guest.sh(f"rpmbuild -bb --quiet -D '_topdir /tmp/rpm' -D '_rpmdir /srv/rpms' -D 'v {version}' /tmp/test.spec")
     guest.sh("createrepo_c -q --no-database /srv/rpms")

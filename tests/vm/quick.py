@@ -48,6 +48,8 @@ class Quick:
         self._unpacked: dict[str, tuple[str, list[str]]] = {}
         self._numbers = itertools.count()
         self._capabilities = [f"CAP_{name.upper()}" for name in guest.sh("setpriv --list-caps").split()]
+        # An overlay keeps the SELinux domain of its mounter, which for a pod is containerd and not `mount`.
+        self._mount = "runcon $(id -Z) mount" if guest.exists("/sys/fs/selinux/enforce") else "mount"
 
     def package(self, name: str, steps: Mapping[str, Any], *, version: str = "1.0.0", **spec: Any) -> dict[str, Any]:
         """Build a package's image as `Images.package` does, and return the package as a NodeWright lists it."""
@@ -110,7 +112,7 @@ class Quick:
             files[f"{index}/config.json"] = json.dumps(self._bundle(pod, container, sources, volumes))
             layers = f"lowerdir={self._unpack(container['image'])[0]},upperdir=upper,workdir=work"
             script += [
-                f"cd {folder}/{index}; mkdir upper work rootfs; mount -t overlay -o {layers} overlay rootfs",
+                f"cd {folder}/{index}; mkdir upper work rootfs; {self._mount} -t overlay -o {layers} overlay rootfs",
                 f"code=0; runc run quick-{number}-{index} </dev/null || code=$?",
                 "umount -l rootfs; [ $code = 0 ] || exit $code",
             ]

@@ -75,5 +75,7 @@ END
   chroot "$root" systemctl -q enable node-config tuned
 
   sed -i 's/^SELINUX=.*/SELINUX=enforcing/' "$root/etc/selinux/config"
+  # Debian's rules for tuned do not let it start. So it runs unconfined, like containerd and the kubelet, which have none.
+  echo '/usr/sbin/tuned -- system_u:object_r:bin_t:s0' | put /etc/selinux/default/contexts/files/file_contexts.local
   with_proc setfiles -F -e /proc /etc/selinux/default/contexts/files/file_contexts /
 }

@@ -29,11 +29,13 @@ def test_an_unsupported_item_changes_nothing(quick, guest, host, error):
 def test_a_failure_names_the_item_and_an_edit_recovers(quick, guest):
     """HST-4, HST-9."""
     crashing = {"name": "nw-crash.service", "content": "[Service]\nExecStart=/bin/false\n", "state": "Started"}
+    containerd = {"path": "/etc/containerd/config.toml"}
     for host, error in (
         ({"sysctls": {"vm.swappiness": "1 2"}}, "sysctls[vm.swappiness]: the kernel accepted only a part"),
         ({"scripts": [{"name": "a", "apply": "true", "check": "echo odd; exit 3"}]}, "check exited with 3: odd"),
         ({"scripts": [{"name": "a", "apply": "false", "undo": "false"}]}, "scripts[a]: apply exited with 1"),
-        ({"lines": [{"path": "/etc/containerd/config.toml", "line": "["}]}, "config.toml]: containerd exited with 1"),
+        ({"lines": [containerd | {"line": "["}]}, "it would no longer be TOML"),
+        ({"lines": [containerd | {"match": "^version", "line": 'version = "a"'}]}, "]: containerd exited with 1"),
         ({"units": [crashing]}, "units[nw-crash.service]: "),
     ):
         result = stage(quick, "failing", host, check=False)

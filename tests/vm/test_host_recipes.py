@@ -8,6 +8,7 @@ from tests.vm.host_packages import RECIPES, apt_repository, observe
 INSTALLER = (
     '#!/bin/sh\nif [ "$1" = --uninstall ]; then rm /opt/vendor/version; else echo "$2" >/opt/vendor/version; fi\n'
 )
+TOOLKIT = "/etc/nvidia-container-runtime/config.toml"
 EFFECTS = {
     "sysctls": ("sysctl -n fs.inotify.max_user_instances net.core.somaxconn", "8192 8192"),
     "huge-pages": ("sysctl -n vm.nr_hugepages; grep -o passthrough=1 /proc/cmdline", "128 passthrough=1"),
@@ -17,6 +18,8 @@ EFFECTS = {
     "ca-certificate": ("openssl verify /var/tmp/ca.crt", "/var/tmp/ca.crt: OK"),
     "iscsi": ("systemctl is-active iscsid; cat /sys/module/iscsi_tcp/initstate", "active live"),
     "kubelet-setting": ("grep serializeImagePulls /etc/kubernetes/kubelet.yaml", "serializeImagePulls: false"),
+    "cpu-manager": ("grep cpuManagerPolicy /etc/kubernetes/kubelet.yaml", "cpuManagerPolicy: static"),
+    "nvidia-container-toolkit": (f"grep -c ^accept-nvidia {TOOLKIT}", "2"),
     "vendor-installer": ("cat /opt/vendor/version", "4.2.0"),
 }
 
@@ -30,7 +33,7 @@ def seen(request, quick, guest):
         name: yaml.safe_load((RECIPES / f"{name}.yaml").read_text())["spec"]["packages"][name] for name in selected
     }
     apt_repository(guest)
-    guest.sh("mkdir -p /var/lib/kubelet; ln -sf /etc/kubernetes/kubelet.yaml /var/lib/kubelet/config.yaml")
+    guest.write(TOOLKIT, "disable-require = false\n\n[nvidia-container-cli]\nenvironment = []\n")
     guest.sh("openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -keyout /dev/null -out /var/tmp/ca.crt")
     sources = {"company-ca": {"ca.crt": guest.read("/var/tmp/ca.crt")}, "vendor-installer": {"install.sh": INSTALLER}}
     commands = {name: command for name, (command, _) in EFFECTS.items()}
