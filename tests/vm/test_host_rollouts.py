@@ -45,7 +45,7 @@ def test_max_pods_raises_the_capacity_across_a_reboot_until_it_is_removed(world,
     def roll_out(host):
         interrupt = {"type": "service", "services": ["kubelet"]}
         world.apply("pods", packages={"pods": {"version": "1.0.0", "interrupt": interrupt, "host": host}})
-        world.wait_complete("pods", within=900)
+        world.wait_complete("pods")
 
     def capacity():
         return int(world.node()["status"]["capacity"]["pods"]), kubelet.in_force(guest)["maxPods"]
