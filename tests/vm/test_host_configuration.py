@@ -36,7 +36,7 @@ COMMANDS = {
     "crashes": "systemctl show -P NRestarts kubelet containerd",
     "files": f"{_FILES} -type f -exec md5sum {{}} + | sort",
     "modes": f"{_FILES} -printf '%p %M %u %Z\\n' | sort",
-    "rewritten": "journalctl -bq -u kubelet -g 'sets the keys of NodeWright' | wc -l",
+    "rewritten": "journalctl -b -q -u kubelet -g 'sets the keys of NodeWright' | wc -l",
 }
 
 

@@ -46,6 +46,7 @@ COMMANDS = {kind: command for kind, (command, _) in EFFECTS.items()} | {
 def life(quick, guest):
     """What the guest showed after each step."""
     dnf_repository(guest, "nw-rpm", "1.0")
+    guest.write("/etc/dnf/plugins/local.conf", "[main]\nenabled = false\n")  # its own repository has no key
     guest.write("/etc/tuned/nw/tuned.conf", "[main]\ninclude=virtual-guest\n[vm]\ntransparent_hugepages=always\n")
     guest.sh("echo nw >/etc/tuned/active_profile; echo kernel.shmmni=4097 >>/etc/sysctl.conf")
     seen = {"original": observe(guest, COMMANDS)}
