@@ -96,3 +96,9 @@ def test_a_read_only_boot_fails_before_any_write(quick, guest):
         guest.sh("umount /boot")
     assert (result.code, "/boot is read-only" in result.log) == (1, True)
     assert guest.sh("grep -rl nbd /etc/modprobe.d | cat") == ""
+
+
+def test_the_agent_reads_what_a_confined_tool_says(quick):
+    """HST-9. modprobe runs in a domain of its own."""
+    result = stage(quick, "confined", {"kernelModules": [{"name": "nw_none"}]}, check=False)
+    assert (result.code, "Module nw_none not found" in result.log) == (1, True)

@@ -31,6 +31,7 @@ Every kernel's initramfs is rebuilt, because the next boot may start neither the
 """
 
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_ENFORCE: Final = "/sys/fs/selinux/enforce"
 _CLONE_NEWNS: Final = 0x20000
 _ERROR_LINES: Final = 4
 _FOLLOW_SECONDS: Final = 0.2
@@ -118,6 +119,8 @@ class Machine:
         self, command: Sequence[str], environment: Mapping[str, str], log: Callable[[str], None] | None
     ) -> Result:
         assert self.live
+        if log is None and self.text(_ENFORCE) == "1":
+            return self._call_with_pipes(command, environment)
         with _memory_file() as out, _memory_file() as err:
             try:
                 child = subprocess.Popen(
@@ -134,6 +137,21 @@ class Machine:
             if log is not None:
                 _follow(child, (out, err), log)
             return Result(command[0], child.wait(), _read(out), _read(err))
+
+    def _call_with_pipes(self, command: Sequence[str], environment: Mapping[str, str]) -> Result:
+        """SELinux lets a confined tool, such as modprobe, write to its parent's pipes but not to its files."""
+        out: list[bytes] = []
+        err: list[bytes] = []
+        code = process.run(
+            command,
+            environment={**self.environment, "PATH": PATH, "LC_ALL": "C", **environment},
+            root=self.host.root,
+            directory="/",
+            out=out.append,
+            err=err.append,
+            change_root=_enter,
+        )
+        return Result(command[0], code, *(b"\n".join([*each, b""]).decode("utf-8", "replace") for each in (out, err)))
 
     def run(self, *command: str) -> str:
         """Run a tool of the host and return its output. Raises AgentError if it fails."""

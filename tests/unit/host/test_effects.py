@@ -351,6 +351,14 @@ def test_the_output_of_a_package_manager_is_logged_while_it_runs(tree, tmp_path)
     assert (lines, result.code, int(result.err) < 600) == (["***\n", result.err], 3, True)
 
 
+def test_a_tool_answers_through_pipes_where_selinux_enforces(monkeypatch):
+    """HST-9. SELinux takes the agent's files away from a confined tool, so its output would be lost."""
+    monkeypatch.setattr(Machine, "text", lambda _, path: {"/sys/fs/selinux/enforce": "1"}[path])
+    script = '[ -p /dev/stdout ] && [ -p /dev/stderr ] && echo "$A" && echo b >&2; exit 3'
+    result = Machine(Host("/"), None, None, True).ask("sh", "-c", script, environment={"A": "a\n\na"})
+    assert (result.code, result.out, result.err) == (3, "a\n\na\n", "b\n")
+
+
 @pytest.mark.parametrize(
     ("answer", "differs", "unknown"),
     [((0, ""), 0, 0), ((1, "Reboot is required"), 1, 0), ((1, "No such command"), 0, 1), (None, 0, 1)],
