@@ -1,5 +1,8 @@
 """Host packages through the operator, with the guest as a node."""
 
+import json
+
+from tests.unit.host.trees import manifest
 from tests.vm import kubelet
 from tests.vm.guest import on_both_guests
 
@@ -44,7 +47,8 @@ def test_max_pods_raises_the_capacity_across_a_reboot_until_it_is_removed(world,
 
     def roll_out(host):
         interrupt = {"type": "service", "services": ["kubelet"]}
-        world.apply("pods", packages={"pods": {"version": "1.0.0", "interrupt": interrupt, "host": host}})
+        body = manifest("pods", pods={"version": "1.0.0", "interrupt": interrupt, "host": host})
+        world.cluster.kubectl("apply", "-f", "-", stdin=json.dumps(body))  # a server-side apply cannot empty a map
         world.wait_complete("pods")
 
     def capacity():
