@@ -43,10 +43,13 @@ def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts])
         f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
     )
     where = "" if compartment == DEFAULT_COMPARTMENT else f" in compartment {compartment}"
+    # Admission rejects another version, and a rerun would abandon the uninstall (ADM-18, INT-15a).
+    uninstalls = any(entry.stage.is_uninstall for node in nodes for entry in node.entries.values())
+    how = "its uninstall" if uninstalls else "(after a rerun or a fixed version)"
     return Reason(
         Code.BUDGET_USED_UP,
         f"the budget of {ceiling}{where} is used up by {'nodes that are' if len(names) > 1 else 'a node that is'} "
         f"out of service ({named})",
-        f"an out-of-service node completes (after a rerun or a fixed version), is labelled {keys.IGNORE_LABEL}=true, "
+        f"an out-of-service node completes {how}, is labelled {keys.IGNORE_LABEL}=true, "
         "is excluded by an edit of nodeSelectors, or is deleted",
     )

@@ -467,6 +467,10 @@ def rollbacks() -> Iterator[Case]:
         engine_cluster.package("2.0.0", stageTimeout="5m", **fleets.REMOVABLE),
     ):
         yield Case("RBK-6", lambda edited=edited: [fleets.admission(world, driver=edited)])
+    timed = fleets.installed(names="a")
+    timed.plain("2.0.0", pkg={"stageTimeout": "1m"})
+    timed.rollback()
+    yield Case("RBK-3", lambda: [fleets.admission(timed, driver=engine_cluster.package("2.0.0", stageTimeout="5m"))])
 
 
 GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {

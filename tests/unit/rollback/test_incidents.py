@@ -10,7 +10,7 @@ from nodewright.model.rollback_edits import Difference
 from tests.unit.engine.cluster import CR_NAME, package
 from tests.unit.engine.guarded_world import BROKEN, MARKED
 from tests.unit.engine.health_world import DRAINS, GPUS
-from tests.unit.rollback.fleets import Fleet, configured, failed, installed
+from tests.unit.rollback.fleets import REMOVABLE, Fleet, configured, failed, installed
 from tests.unit.rollback.test_reading_history import manifest
 
 MIRROR = {"image": "mirror.example/team/pkg"}
@@ -434,3 +434,11 @@ def test_a_soaking_node_that_dies_has_failed_a_check_and_no_stage(taints, then):
     shown = [world.condition("Stalled")["message"], world.reason("a").text]
     assert [("check Ready" in each, "stages" in each) for each in shown] == [(True, False)] * 2, shown
     assert world.reason("a").code != "StageFailed"
+
+
+def test_no_fixed_version_is_advised_while_an_uninstall_would_have_it_rejected():
+    """RBK-6, GUA-7."""
+    world = failed(REMOVABLE)
+    world.outcomes["b:driver-2.0.0:uninstall"] = "fail"
+    world.rollback()
+    assert (world.reason("a").code, "fixed version" in world.reason("a").release) == ("BudgetUsedUp", False)
