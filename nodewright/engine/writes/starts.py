@@ -33,7 +33,7 @@ from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
 from nodewright.workloads.confirmations import with_members, with_protection
 from nodewright.workloads.interrupt_jobs import interrupt_job
-from nodewright.workloads.jobs import stage_job
+from nodewright.workloads.jobs import image_of, stage_job
 from nodewright.workloads.tolerations import tolerating
 
 
@@ -182,6 +182,9 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         scope.uid, node.metadata.uid, package_facts.entry.key, package_facts.stage, context.now
     )
     data = mounted_data(context, package_facts.name, package, package_facts.entry.version)
+    declared = (scope.rollback and scope.rollback.package_for(package_facts.entry)) or package
+    if _is_for_another_image(data, declared, package_facts.entry):
+        data = {}
     # Use an older generation while a change is held, or the agent would later skip the change's interrupts (AGT-5).
     generation = max(1, scope.generation - (package_facts.name in context.old_configs))
     entry = restarted(
@@ -216,6 +219,14 @@ def _with_undo(package: Package, entry: Entry) -> Package:
     undo = undo_interrupt(entry) if package.host is not None else None
     is_used = undo is not None and undo != package.interrupt and replaces(undo, package.interrupt)
     return package.model_copy(update={"interrupt": undo}) if is_used else package
+
+
+def _is_for_another_image(data: Mapping[str, str], package: Package, entry: Entry) -> bool:
+    """Whether the entry's image has left the spec and never ran with `data` (SAF-10).
+
+    The author of `data` may not be allowed to name that image (POL-4).
+    """
+    return image_of(package, entry)[0] != package.image and configmaps.config_digest(data) != entry.config
 
 
 def mounted_data(context: Context, name: str, package: Package, version: str) -> Mapping[str, str]:

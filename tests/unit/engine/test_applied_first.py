@@ -86,3 +86,32 @@ def test_an_older_version_is_uninstalled_from_the_image_it_was_installed_from(di
         assert (described["image"], described.get("containerSHA")) == ("old/pkg", digest)
         world.settle()
         world.drop(creates[0].name)
+
+
+def mounted_by_the_next_job(world):
+    while not (creates := [create for node in world.plan().nodes for create in node.creates]):
+        assert world.step()
+    pod = creates[0].body["spec"]["template"]["spec"]
+    world.settle()
+    world.drop(creates[0].name)
+    return pod["initContainers"][0]["image"], "run.sh" in json.dumps(pod)
+
+
+@pytest.mark.parametrize("original", [{}, {"configMap": {"run.sh": "true"}}], ids=["no configMap", "a configMap"])
+@pytest.mark.parametrize(
+    ("image", "is_edited"), [("new/pkg", True), ("new/pkg", False), ("old/pkg", True)], ids=["other", "kept", "same"]
+)
+def test_a_recorded_image_gets_no_configuration_that_was_written_for_another(original, image, is_edited):
+    """SAF-10, POL-4: else a user who may not name an image could give it a script, through its uninstall."""
+    world = World("n1")
+    world.cr(packages={"kernel": package(image="old/pkg", uninstall={"enabled": True}, **original)})
+    world.run()
+    if is_edited:
+        world.ignore("n1")
+        world.cr(packages={"kernel": package(image=image, uninstall={"enabled": True}, configMap={"run.sh": "id"})})
+        world.run()
+    world.cr(packages={"kernel": package("2.0.0", image=image, uninstall={"enabled": True, "apply": True})})
+    world.ignore("n1", on=False)
+    is_mounted = image == "old/pkg" if is_edited else bool(original)
+    for _ in range(2):
+        assert mounted_by_the_next_job(world) == ("old/pkg:1.0.0", is_mounted)
