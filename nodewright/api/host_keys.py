@@ -7,12 +7,19 @@ from typing import Any, Final
 
 from nodewright.agent import distributions
 from nodewright.api.durations import DURATION_PATTERN
-from nodewright.api.kubelet_fields import ANY_KEY, FIELDS, Scalar
+from nodewright.api.kubelet_fields import ANY_KEY, FIELDS, KEYS, RANGES, Scalar
 from nodewright.api.nodewright import Interrupt, InterruptType
+from nodewright.api.quantities import QuantityError, parse_quantity
 from nodewright.api.shape import Fault, child, entry, needs_quotes
 
 _DEEPEST: Final = 32
 _BITS: Final = {Scalar.INT32: 31, Scalar.INT64: 63}
+_TEXTS: Final = {
+    Scalar.QUANTITY: "must be a quantity, such as 500m or 512Mi",
+    Scalar.THRESHOLD: "must be a quantity above 0 or a percentage, such as 500Mi or 10%; 0% turns it off",
+    Scalar.RECLAIM: "must be a quantity or a percentage above 0, such as 500Mi or 10%",
+    Scalar.CPUS: "must be a list of CPUs, such as 0-1,8",
+}
 _RUN_THE_KUBELET: Final = frozenset({"kubelet", *distributions.UNITS["kubelet"]})
 
 
@@ -47,6 +54,17 @@ def kubelet_faults(fields: Mapping[str, Any], path: str) -> Iterator[Fault]:
     for where, value, type_ in () if general else _typed(fields, FIELDS, path):
         if not isinstance(type_, frozenset) and (message := _mismatch(value, type_)):
             yield Fault(where, value, message)
+    for name, (least, most) in RANGES.items():
+        value = fields.get(name)
+        if isinstance(value, int) and not _mismatch(value, FIELDS[name]) and not least <= value <= (most or 2**63):
+            yield Fault(
+                child(path, name), value, f"must be {f'from {least} to {most}' if most else f'at least {least}'}"
+            )
+    for name, known in KEYS.items():
+        for key in fields[name] if isinstance(fields.get(name), dict) else ():
+            if key not in known:
+                message = f"is not a key with which the kubelet starts; use {', '.join(known[:-1])} or {known[-1]}"
+                yield Fault(entry(child(path, name), key), None, message)
 
 
 def kubelet_warnings(fields: Mapping[str, Any], path: str) -> Iterator[Fault]:
@@ -82,7 +100,9 @@ def _mismatch(value: Any, type_: Any) -> str:
         return "" if isinstance(value, type(type_)) else f"must be {'a list' if isinstance(type_, list) else 'a map'}"
     if isinstance(type_, tuple):
         return "" if value in type_ else f"must be {' or '.join(type_)}"
-    if type_ is str and not isinstance(value, str):
+    if type_ in _TEXTS and isinstance(value, str):
+        return "" if _has_form(value, type_) else _TEXTS[type_]
+    if (type_ is str or type_ in _TEXTS) and not isinstance(value, str):
         return "must be a string" if isinstance(value, dict | list) else needs_quotes(value, str(value).lower())
     if type_ is bool and not isinstance(value, bool):
         return f"must be true or false{unquote}"
@@ -95,3 +115,15 @@ def _mismatch(value: Any, type_: Any) -> str:
     ):
         return "must be a duration, such as 30s"
     return ""
+
+
+def _has_form(text: str, type_: Scalar) -> bool:
+    if type_ is Scalar.CPUS:
+        return re.fullmatch(r"(\d+(-\d+)?(,\d+(-\d+)?)*)?", text) is not None
+    if type_ is not Scalar.QUANTITY and re.fullmatch(r"(\d+(\.\d*)?|\.\d+)%", text):
+        return float(text[:-1]) <= 100 and (type_ is Scalar.THRESHOLD or float(text[:-1]) > 0)
+    try:
+        size = parse_quantity(text)
+    except QuantityError:
+        return False
+    return size > 0 if type_ is Scalar.THRESHOLD else size >= 0

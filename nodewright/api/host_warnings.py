@@ -46,6 +46,11 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
     yield from _argument_warnings(host, path)
     yield from _inert_files(host, path, has_interrupt=has_interrupt)
     yield from _line_endings(host, path)
+    missing = _OF_THE_KUBELET.keys() - set(map(path_of, host.sysctls))
+    if host.kubelet.get("protectKernelDefaults") is True and missing:
+        values = ", ".join(f"{key.replace('/', '.')}: {_OF_THE_KUBELET[key]}" for key in sorted(missing))
+        message = f"keeps the kubelet from starting after a reboot, unless the host sets {values}; add them to sysctls"
+        yield Fault(child(path, "kubelet", "protectKernelDefaults"), None, message)
     for key, value in host.sysctls.items():
         if (needed := _OF_THE_KUBELET.get(path_of(key))) and needed != str(value).strip():
             message = f"is set to {needed} by the kubelet, which with protectKernelDefaults does not start otherwise"

@@ -18,6 +18,10 @@ class Scalar(Enum):
     NUMBER = auto()
     DURATION = auto()
     ANYTHING = auto()
+    QUANTITY = auto()
+    THRESHOLD = auto()
+    RECLAIM = auto()
+    CPUS = auto()
 
 
 def _all(type_: object, names: str) -> dict[str, Any]:
@@ -39,10 +43,10 @@ FIELDS: Final[dict[str, Any]] = {
     **_all(
         str,
         """
-        address cgroupRoot clusterDomain configMapAndSecretChangeDetectionStrategy containerLogMaxSize
-        containerRuntimeEndpoint contentType hairpinMode healthzBindAddress
+        address cgroupRoot clusterDomain configMapAndSecretChangeDetectionStrategy
+        containerRuntimeEndpoint contentType healthzBindAddress
         imagePullCredentialsVerificationPolicy imageServiceEndpoint kubeletCgroups kubeReservedCgroup
-        memoryReservationPolicy podCIDR podLogsDir providerID reservedSystemCPUs resolvConf
+        memoryReservationPolicy podCIDR podLogsDir providerID resolvConf
         showHiddenMetricsForVersion staticPodPath staticPodURL systemCgroups systemReservedCgroup
         tlsCertFile tlsMinVersion tlsPrivateKeyFile volumePluginDir
         """,
@@ -75,17 +79,21 @@ FIELDS: Final[dict[str, Any]] = {
     **_all(
         [str],
         """
-        allowedUnsafeSysctls clusterDNS enforceNodeAllocatable preloadedImagesVerificationAllowlist
+        allowedUnsafeSysctls clusterDNS preloadedImagesVerificationAllowlist
         tlsCipherSuites
         """,
     ),
-    **_all(
-        {ANY_KEY: str},
-        """
-        cpuManagerPolicyOptions evictionHard evictionMinimumReclaim evictionSoft evictionSoftGracePeriod
-        kubeReserved qosReserved systemReserved topologyManagerPolicyOptions
-        """,
-    ),
+    **_all({ANY_KEY: str}, "cpuManagerPolicyOptions qosReserved topologyManagerPolicyOptions"),
+    **_all({ANY_KEY: Scalar.THRESHOLD}, "evictionHard evictionSoft"),
+    **_all({ANY_KEY: Scalar.QUANTITY}, "kubeReserved systemReserved"),
+    "evictionMinimumReclaim": {ANY_KEY: Scalar.RECLAIM},
+    "evictionSoftGracePeriod": {ANY_KEY: Scalar.DURATION},
+    "containerLogMaxSize": Scalar.QUANTITY,
+    "reservedSystemCPUs": Scalar.CPUS,
+    "hairpinMode": ("promiscuous-bridge", "hairpin-veth", "none"),
+    "enforceNodeAllocatable": [
+        ("pods", "none", *(f"{each}-reserved{end}" for each in ("system", "kube") for end in ("", "-compressible")))
+    ],
     "apiVersion": ("kubelet.config.k8s.io/v1beta1",),
     "kind": ("KubeletConfiguration",),
     "cgroupDriver": ("cgroupfs", "systemd"),
@@ -111,7 +119,7 @@ FIELDS: Final[dict[str, Any]] = {
         "vmodule": [{"filePattern": str, "verbosity": Scalar.INT32}],
         "options": {ANY_KEY: Scalar.ANYTHING},
     },
-    "memorySwap": {"swapBehavior": str},
+    "memorySwap": {"swapBehavior": ("NoSwap", "LimitedSwap")},
     "memoryThrottlingFactor": Scalar.NUMBER,
     "registerWithTaints": [_all(str, "key value effect timeAdded")],
     "reservedMemory": [{"numaNode": Scalar.INT32, "limits": {ANY_KEY: Scalar.ANYTHING}}],
@@ -121,3 +129,28 @@ FIELDS: Final[dict[str, Any]] = {
     "tracing": {"endpoint": str, "samplingRatePerMillion": Scalar.INT32},
     "userNamespaces": {"idsPerPod": Scalar.INT64},
 }
+
+RANGES: Final[dict[str, tuple[int, int | None]]] = {
+    **dict.fromkeys(("eventBurst", "eventRecordQPS", "kubeAPIBurst", "kubeAPIQPS", "maxOpenFiles"), (0, None)),
+    **dict.fromkeys(("maxPods", "nodeLeaseDurationSeconds", "podsPerCore", "registryBurst"), (0, None)),
+    **dict.fromkeys(("healthzPort", "port", "readOnlyPort"), (0, 65535)),
+    **dict.fromkeys(("imageGCHighThresholdPercent", "imageGCLowThresholdPercent"), (0, 100)),
+    **dict.fromkeys(("iptablesDropBit", "iptablesMasqueradeBit"), (0, 31)),
+    "containerLogMaxFiles": (2, None),
+    "containerLogMaxWorkers": (1, None),
+    "maxParallelImagePulls": (1, None),
+    "nodeStatusMaxImages": (-1, None),
+    "oomScoreAdj": (-1000, 1000),
+    "registryPullQPS": (0, None),
+}
+"""The least and the greatest value with which the kubelet starts."""
+
+_SIGNALS: Final = (
+    *(f"{each}.available" for each in ("memory", "nodefs", "imagefs", "containerfs", "pid", "allocatableMemory")),
+    *(f"{each}.inodesFree" for each in ("nodefs", "imagefs", "containerfs")),
+)
+KEYS: Final[dict[str, tuple[str, ...]]] = {
+    **_all(_SIGNALS, "evictionHard evictionMinimumReclaim evictionSoft evictionSoftGracePeriod"),
+    **_all(("cpu", "memory", "ephemeral-storage", "pid"), "kubeReserved systemReserved"),
+}
+"""The maps in which any other key keeps the kubelet from starting."""

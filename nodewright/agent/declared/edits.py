@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from nodewright.agent.declared import entries, rewrites, validators
+from nodewright.agent.declared import entries, kubelet_rules, rewrites, validators
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import File
 from nodewright.agent.declared.item import Item
@@ -59,10 +59,6 @@ class Edit(InFile):
     def reverted(self, content: bytes, original: Any) -> bytes:
         """Return the content without the edit. `original` is the result of `read`."""
 
-    def check_result(self, machine: Machine, content: bytes) -> None:
-        """Raise AgentError if the file's program would not start with the content."""
-        return
-
 
 def by_file(items: Iterable[Item]) -> dict[str, list[Edit]]:
     """Return the edits among the items, by the path of their file."""
@@ -82,7 +78,7 @@ def read(machine: Machine, target: str) -> Entry:
 def commit(machine: Machine, target: str, edits: Sequence[Edit]) -> None:
     """Check and write a file's draft, if it has one."""
     if (draft := machine.drafts.pop(target, None)) is not None:
-        check(machine, target, draft, edits)
+        check(machine, target, draft)
         validate(machine, target, draft, edits)
         write(machine, target, draft)
 
@@ -94,8 +90,8 @@ def write(machine: Machine, target: str, entry: Entry) -> None:
         entries.write(machine, target, entry)
 
 
-def check(machine: Machine, target: str, draft: Entry, edits: Iterable[Edit]) -> None:
-    """Raise AgentError if the file can be parsed and the draft cannot, or if an edit rejects the draft."""
+def check(machine: Machine, target: str, draft: Entry) -> None:
+    """Raise AgentError if the file can be parsed and the draft cannot, or if the kubelet would reject the draft."""
     before, after = entries.read(machine, target).content or b"", draft.content or b""
     format_ = documents.apparent_format(target, before)
     if format_:
@@ -105,8 +101,7 @@ def check(machine: Machine, target: str, draft: Entry, edits: Iterable[Edit]) ->
                 f"the file is unchanged, because it would no longer be {format_}: {problem}; "
                 "set keys with configFiles, or with kubelet for the kubelet's file"
             )
-    for each in edits:
-        each.check_result(machine, after)
+    kubelet_rules.check(machine, target, after)
 
 
 def validate(machine: Machine, target: str, draft: Entry, edits: Iterable[Edit]) -> None:

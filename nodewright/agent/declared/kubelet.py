@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from nodewright.agent.declared import entries, kubelet_setup, rewrites
+from nodewright.agent.declared import entries, kubelet_rules, kubelet_setup, rewrites
 from nodewright.agent.declared.config_files import Document, Key, shown
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.item import Item, Record
-from nodewright.agent.declared.kubelet_setup import Setup
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.errors import AgentError
 from nodewright.agent.formats import data, documents
@@ -30,9 +28,8 @@ _THRESHOLDS: Final = {
     "imagefs.inodesFree": "5%",
 }
 """The kubelet's defaults. It drops all of them as soon as its file has one threshold."""
-_RESERVED: Final = ("kubeReserved", "systemReserved")
 _STATES: Final = {
-    "cpu_manager_state": ("cpuManagerPolicy", "cpuManagerPolicyOptions", "reservedSystemCPUs", *_RESERVED),
+    "cpu_manager_state": ("cpuManagerPolicy", "cpuManagerPolicyOptions", "reservedSystemCPUs", *kubelet_rules.RESERVED),
     "memory_manager_state": ("memoryManagerPolicy", "reservedMemory"),
 }
 """The kubelet does not start with a state from other values of these fields. Each first field selects the policy."""
@@ -111,21 +108,10 @@ class Field(Key):
             raise AgentError(f"{last} is read later and overrides this field; remove the field there")
         return result
 
-    def check_result(self, machine: Machine, content: bytes) -> None:
-        if machine.live and (problem := self._start_problem(machine, content)):
-            raise AgentError(f"the kubelet would not start: {problem}")
-
     def warnings(self, machine: Machine) -> Iterator[str]:
-        if not machine.live and self.compare(machine, machine.record(self)) is None:
-            problem = self._start_problem(machine, None)  # an image may get more flags when it boots
-            yield from [f"the kubelet may not start: {problem}"] if problem else []
-
-    def _start_problem(self, machine: Machine, content: bytes | None) -> str:
-        if any(self.names[0] in fields for fields in _STATES.values()):
-            with contextlib.suppress(AgentError):  # an undo does not need to find the kubelet
-                setup = kubelet_setup.find(machine)
-                return _manager_problem(setup, setup.effective(machine, content))
-        return ""
+        if not machine.live and self.compare(machine, machine.record(self)) is None:  # an image may get more flags
+            found = kubelet_rules.problems(machine, kubelet_setup.find(machine))
+            yield from (f"the kubelet may not start: {each}" for each in found if self.names[0] in each)
 
     def apply(self, machine: Machine, record: Record) -> None:
         super().apply(machine, record)
@@ -139,7 +125,7 @@ class Field(Key):
         for name, fields in _STATES.items():
             path = f"{self.root}/{name}"
             is_pinning = re.search('"policyName": ?"[sS]tatic"', machine.text(path))
-            is_about_cpus = self.names[0] not in _RESERVED or self.names[1:] == ["cpu"]
+            is_about_cpus = self.names[0] not in kubelet_rules.RESERVED or self.names[1:] == ["cpu"]
             if self.names[0] == fields[0] or (self.names[0] in fields and is_pinning and is_about_cpus):
                 entries.write(machine, path, Entry())
                 if machine.runs_systemd and rewrites.is_plain(path, self.unit):
@@ -170,23 +156,3 @@ def _drop_at_next_start(machine: Machine, unit: str, state: str) -> None:
     path = f"/etc/systemd/system/{unit}.d/zz-nodewright-{state.rpartition('/')[2].replace('_', '-')}.conf"
     content = f"{HEADER}[Service]\nExecStartPre=-/bin/sh -c '[ ! -e {path} ] || rm -f {state} {path}'\n"
     entries.write(machine, path, Entry(content.encode(), mode=0o644))
-
-
-def _manager_problem(setup: Setup, fields: Mapping[str, Any]) -> str:
-    """Return why the kubelet exits with this combination of fields, or ""."""
-
-    def has(*names: str) -> bool:
-        flag = setup.flag_for(names)
-        value = setup.flags[flag] if flag else data.get(fields, names)
-        if flag and len(names) > 1:
-            value = dict(re.findall(r"([^,=]+)=([^,]*)", value)).get(names[1])
-        return value not in (data.ABSENT, None, "", []) and (names[-1] != "cpu" or value not in ("0", "0m"))
-
-    reserves = has("reservedSystemCPUs") or any(has(each, "cpu") for each in _RESERVED)
-    if fields.get("cpuManagerPolicy") == "static" and not reserves:
-        return "the static CPU policy needs reserved CPUs; add systemReserved: {cpu: 500m}"
-    if has("reservedSystemCPUs") and any(has(f"{each}Cgroup") for each in _RESERVED):
-        return "reservedSystemCPUs cannot be used with the host's reserved cgroups; use systemReserved instead"
-    if fields.get("memoryManagerPolicy") == "Static" and not has("reservedMemory"):
-        return "the Static memory policy needs reservedMemory; add it"
-    return ""

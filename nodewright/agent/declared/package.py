@@ -226,7 +226,7 @@ class HostPackage:
                     draft, blamed = replace(draft, content=after), blamed if after == before else item
             if draft != current:
                 with self._naming(blamed):
-                    edits.check(machine, target, draft, own)
+                    edits.check(machine, target, draft)
                 kept = [item for item in own if item.key not in originals]
                 if validates and kept:
                     self._validate(wanted, kept[-1], partial(edits.validate, machine, target, draft, kept))
