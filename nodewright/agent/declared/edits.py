@@ -59,6 +59,13 @@ class Edit(InFile):
     def reverted(self, content: bytes, original: Any) -> bytes:
         """Return the content without the edit. `original` is the result of `read`."""
 
+    def is_undone(self, machine: Machine, content: bytes) -> bool:
+        """Whether the content lacks the edit. Content that cannot be edited has an error of its own."""
+        try:
+            return self.edited(machine, content) != content
+        except AgentError:
+            return False
+
 
 def by_file(items: Iterable[Item]) -> dict[str, list[Edit]]:
     """Return the edits among the items, by the path of their file."""

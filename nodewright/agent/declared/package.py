@@ -14,10 +14,12 @@ from typing import Any, Callable
 
 from nodewright.agent import mounts
 from nodewright.agent.declared import containerd_guard, edits, reboot_required, validators
+from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import File, is_replaced
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest, item_of
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
+from nodewright.agent.declared.lines import Line
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.scripts import Script
 from nodewright.agent.errors import AgentError
@@ -224,6 +226,7 @@ class HostPackage:
                         else item.edited(machine, before)
                     )
                     draft, blamed = replace(draft, content=after), blamed if after == before else item
+            self._check_overlaps([item for item in own if item.key not in originals], current, draft)
             if draft != current:
                 with self._naming(blamed):
                     edits.check(machine, target, draft)
@@ -232,6 +235,22 @@ class HostPackage:
                     self._validate(wanted, kept[-1], partial(edits.validate, machine, target, draft, kept))
         for file in (each for each in wanted if validates and each.validator and isinstance(each, File)):
             self._validate(wanted, file, partial(file.run_validator, machine))
+
+    def _check_overlaps(self, own: Sequence[edits.Edit], current: Entry, draft: Entry) -> None:
+        """Raise AgentError if a line and a key undo each other. Only the file's content shows that (HST-6)."""
+        machine, before, after = self.machine, current.content or b"", draft.content or b""
+        claims = [(item, "") for item in own]
+        for record in machine.ledger.records.values() if own and before != after else ():
+            item = item_of(record)
+            if isinstance(item, edits.Edit) and item.target == own[0].target:
+                claims += [(item, owner) for owner in filter(self._insists, self._others(record))]
+        for item, owner in claims:
+            has_rival = any(isinstance(each, Line) != isinstance(item, Line) for each in own)
+            if has_rival and item.is_undone(machine, after) and not (owner and item.is_undone(machine, before)):
+                name, _, package = owner.partition("/")
+                whose = f" of package {package} of NodeWright {name}" if owner else ""
+                undone = f"overlaps on this host with the {'keys' if isinstance(item, Line) else 'lines'} of that file"
+                raise AgentError(f"{item.label}{whose}: {undone}; keep one of them")
 
     def _validate(self, items: Sequence[Item], item: Item, run: Callable[[], None]) -> None:
         """Run `validate` early. If it fails but an earlier item may provide what it needs, it runs again in turn."""

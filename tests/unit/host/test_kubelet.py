@@ -180,7 +180,7 @@ def test_the_running_kubelet_names_its_files_and_other_processes_of_that_name_do
         (
             {KUBEADM: YAML},
             [f"--config={KUBEADM}", "--eviction-hard=a<1"],
-            {"evictionHard": {"b": "1"}},
+            {"evictionHard": {"pid.available": "1"}},
             "--eviction-hard",
         ),
         ({KUBEADM: YAML}, [f"--config={KUBEADM}", "--pod-max-pids=1"], {"podPidsLimit": 2}, "--pod-max-pids"),
