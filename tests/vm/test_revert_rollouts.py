@@ -45,10 +45,11 @@ def wait_reverted(world, name):
 def test_a_manifest_that_kills_the_kubelet_halts_and_its_correction_completes(world, guest):
     """RVT-3, RVT-4, RVT-6."""
     package, before = {"version": "1.0.0", "interrupt": KUBELET}, guest.sh(STATE)
-    world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": {"containerLogMaxFiles": 1}}}}, health={})
+    fatal = {"featureGates": {"NoSuchGate": True}}  # only the kubelet knows its gates
+    world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": fatal}}}, health={})
     wait_reverted(world, "kubelet")
     assert guest.sh(STATE) == before
-    assert "containerLogMaxFiles" in world.plugin("package", "logs", "logs", "--nodewright=kubelet", "--node=vm")
+    assert "NoSuchGate" in world.plugin("package", "logs", "logs", "--nodewright=kubelet", "--node=vm")
     assert "RolloutStopped" in world.plugin("explain", "kubelet")
     world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": {"containerLogMaxFiles": 3}}}}, health={})
     world.wait_complete("kubelet")
