@@ -48,7 +48,7 @@ def hold(situation: Situation) -> Hold | None:
         returned = dict.fromkeys((node.name for node in _unchanged(situation, review)), reason)
         return Hold(nodes=_all_waiting(situation, review, reason), give_back=returned, conditions=tuple(conditions))
     nodes = {} if review.is_stored else _all_waiting(situation, review, _recording(situation))
-    if proving := sorted(review.record.proving.values()):
+    if proving := _going_first(situation, review):
         reason = _failed_first(situation, proving)
         nodes |= dict.fromkeys(_all_waiting(situation, review, reason).keys() - set(proving), reason)
         conditions.append(HoldCondition("Waiting", reason.code.value, reason.text))
@@ -58,6 +58,14 @@ def hold(situation: Situation) -> Hold | None:
         message = f"{reason.text} (annotation {keys.APPROVED}={review.record.request} grants it); run: {reason.command}"
         conditions.append(HoldCondition("Waiting", reason.code.value, message))
     return Hold(nodes=nodes, give_back=_superseded(situation, review), conditions=tuple(conditions))
+
+
+def _going_first(situation: Situation, review: Review) -> list[str]:
+    """Return the failed nodes that the others wait for. A quarantine may last for days, so a rollback goes ahead."""
+    names = sorted(review.record.proving.values())
+    if not situation.scope.rolls_back:
+        return names
+    return [name for name in names if (node := situation.facts.get(name)) is None or node.hold is None]
 
 
 def _all_waiting(situation: Situation, review: Review, reason: Reason) -> dict[str, Reason]:

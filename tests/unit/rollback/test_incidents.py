@@ -376,6 +376,70 @@ def test_a_tainted_node_finishes_its_rollback_after_the_revert():
     assert (world.statuses()["a"], world.cordoned()) == ("complete", [])
 
 
+# --- health agents and node repair
+
+
+def third_node_fails(count=1):
+    """Version 2.0.0 has passed on a and b, and has cost c a GPU."""
+    world = installed()
+    world.maintain(otherControllers={"holds": [{"name": "repair", "label": "quarantine"}]})
+    world.roll("2.0.0")
+    world.wait(130)
+    world.gpus("c", 7)
+    world.wait(700)
+    world.roll("2.0.0", count=count)
+    return world
+
+
+@pytest.mark.parametrize(("count", "rolled_back"), [(1, ""), (2, "ab")])
+def test_a_quarantined_node_takes_from_a_rollback_only_its_place_in_the_budget(count, rolled_back):
+    """RBK-5, OTH-5."""
+    world = third_node_fails(count)
+    world.label("c", quarantine="true")
+    world.rollback()
+    for _ in range(20):
+        assert len(world.cordoned()) <= count
+        world.wait(30)
+    assert (world.ran("1.0.0:apply"), world.reason("c").code) == (rolled_back, "HeldByController")
+    world.label("c", quarantine=None)
+    world.gpus("c", 8)
+    world.wait(600)
+    assert (world.says("Stalled"), world.cordoned()) == ("RolledBack", [])
+
+
+def test_a_fix_still_waits_for_the_quarantined_node_that_failed():
+    """GUA-3."""
+    world = third_node_fails(2)
+    world.label("c", quarantine="true")
+    world.roll("3.0.0", count=2)
+    assert (world.ran("3.0.0"), world.reason("a").code) == ("", "FailedNodesFirst")
+
+
+@pytest.mark.parametrize("moment", ["held", "apply", "verifying"])
+def test_the_replacement_of_a_failed_node_does_not_halt_its_rollback(moment):
+    """RBK-5, OTH-2."""
+    world = third_node_fails().hang("c", moment)
+    world.taint("c", BROKEN)
+    world.label("c", quarantine="true" if moment == "held" else None)
+    world.rollback()
+    world.restart()
+    world.delete_node("c")
+    world.wait(600)
+    assert (world.says("Stalled"), world.ran("1.0.0:config")[-2:]) == ("RolledBack", "ab")
+
+
+def test_a_node_that_only_the_rollback_made_suspect_halts_it():
+    """RBK-5, OTH-2."""
+    world = third_node_fails().hang("a")
+    world.gpus("c", 8)
+    world.rollback()
+    world.wait(100)
+    world.report("a", "XidError", "True")
+    world.delete_node("a")
+    world.wait(600)
+    assert (world.says("Stalled"), world.ran("1.0.0:apply")) == ("TooManyFailures", "ca")
+
+
 # --- what the user is told
 
 
