@@ -151,6 +151,8 @@ def _failure(situation: Situation, uid: str, failed: FailedNode) -> str:
     node = situation.facts[failed.name]
     if node.health is not None and node.health.phase is Phase.FAILED:
         return node.health.failure_text
+    if reverted := [each.reason.text for each in node.packages if each.reason and each.reason.code is Code.REVERTED]:
+        return reverted[0]
     return "a stage failed" if node.failed else "being retried"
 
 

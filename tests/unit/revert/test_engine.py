@@ -81,6 +81,14 @@ def test_neither_a_reboot_nor_an_expired_job_applies_a_reverted_change_again():
     assert {event.node for event in world.events if event.reason == "Reverted"} == {"n1", None}
 
 
+def test_a_halt_says_that_the_host_reverted():
+    """RVT-6"""
+    world = Modes(PACKAGE, CONFIRM)
+    world.cr(packages={"os": PACKAGE}, health={})
+    world.report_revert()
+    assert "n1 (the host reverted package os" in world.condition("RolloutStopped")["message"]
+
+
 def test_a_reboot_before_the_confirmation_keeps_the_identity_of_the_change():
     """RVT-6: by that identity, a host that has reverted rejects the packages that `REAPPLY_ON_REBOOT` applies."""
     world = Modes(PACKAGE, CONFIRM, reapply_on_reboot=True)
