@@ -27,7 +27,7 @@ from tests.simulation.combined.cases import CASES
 from tests.simulation.combined.generator import draw
 from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.scenario import Combined
-from tests.simulation.combined.table import CELLS, MOMENTS, cell
+from tests.simulation.combined.table import CELLS, cell
 from tests.simulation.world import Report
 
 
@@ -90,7 +90,7 @@ def _expand(pattern: str) -> list[str]:
 
 def _row(name: str) -> str:
     row = name.rpartition("/")[0]
-    return row if name in CELLS and row.partition("/")[2] in (*MOMENTS, "inspecting") else name
+    return row if name in CELLS and row.partition("/")[2] not in ("harm", "fleet") else name
 
 
 def _play(names: list[str]) -> list[Report]:

@@ -59,6 +59,7 @@ EDITS: dict[str, Callable[[Spec, Host], Spec]] = {
     "version": lambda spec, _: next_version(spec),
     "config": lambda spec, host: _configured(spec, f"c{host.name[1:]}"),
     "image": lambda *_: _driver(image="registry.example/rebuilt"),
+    "registry": lambda *_: _driver(image="mirror.example/driver"),
     "env": lambda *_: _driver(env=[{"name": "LEVEL", "value": "2"}]),
     "uninstall": lambda *_: _driver(uninstall={"enabled": True, "apply": True}),
     "other-package": lambda spec, _: {"packages": {"tools": None if "tools" in spec["packages"] else package("tools")}},
@@ -151,6 +152,12 @@ def _workloads(world: "World") -> Spec:
 async def predecessor(world: "World", host: Host, seconds: float) -> None:
     if "kernel" not in world.record.rollouts:
         world.hand.create_cr("kernel", kernel(interruptionBudget={"count": 1}, workloads=_workloads(world)))
+
+
+@event
+async def successor(world: "World", host: Host, seconds: float) -> None:
+    if "kernel" not in world.record.rollouts:
+        world.hand.create_cr("kernel", kernel(priority=150, workloads=_workloads(world)))
 
 
 @event

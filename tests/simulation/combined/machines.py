@@ -65,6 +65,7 @@ class Machines(Ledger):
         self.harm = world.scenario.harm
         self._checks = {each["name"] for each in world.scenario.crs[MAIN].get("health", {}).get("checks", ())}
         self._harmed: set[Host] = set()
+        self.begun: list[tuple[str, Run]] = []
 
     def set_rules(self) -> None:
         rules = [
@@ -156,6 +157,7 @@ class Machines(Ledger):
         run = Run(entry.cr, entry.package, entry.stage, content, self._world.ordered_at[entry.job])
         host.running[entry.pod_uid], host.active_at = run, self._record.now
         self._world.note(f"{host.name} runs {run.stage} of {run.package} {content}")
+        self.begun.append((host.name, run))
         self._world.observer.stage_began(host, run)
         key, rollout = (run.cr, run.package), self._record.rollouts.get(run.cr)
         if run.stage in ("apply", "upgrade", "config", "uninstall"):

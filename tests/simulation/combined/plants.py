@@ -9,18 +9,21 @@ from msgspec.structs import replace
 
 from nodewright.api.calendar import Calendar
 from nodewright.cli.explain import earlier_versions
-from nodewright.engine.budgets import ledger, room
+from nodewright.engine.budgets import claims, ledger, room
 from nodewright.engine.constraints import busy_nodes, pulls, windows
 from nodewright.engine.disruption import drain
 from nodewright.engine.health import approvals, failures, phases
 from nodewright.engine.health.checks import PASSES
+from nodewright.engine.node import package_work
 from nodewright.engine.plan import Engine
 from nodewright.engine.rollout import decisions
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.steps import batches
 from nodewright.engine.writes import config_updates, workload_keys
+from nodewright.model import rollback_target
 from nodewright.model.rollback import Rollback
+from nodewright.model.rollback_edits import Difference
 
 Bug = Callable[[], AbstractContextManager[object]]
 
@@ -151,6 +154,26 @@ PLANTS = {
         "case/way-back-of-an-uninstallable-package",
         "RBK-4 needless-drain",
         _wrapped(Rollback, "uninstalls", lambda _, self, entry: entry.version == "2.0.0" or entry.stage.is_uninstall),
+    ),
+    "any-edit-ends-a-rollback": Plant(
+        "back-version/config/edit-registry", "RBK-3 again", _returns(Difference, "remains_in", False)
+    ),
+    "revert-drops-the-reboot": Plant(
+        "back-version/config/roll-back",
+        "RBK-4 live",
+        _wrapped(package_work, "follow_undos", lambda _, scope, entries: entries),
+    ),
+    "rollback-releases-successors": Plant(
+        "back-version/config/operator-killed", "RBK-6 successor", _returns(Turn, "behind_rollback", None)
+    ),
+    "rollback-takes-every-package": Plant(
+        "back-stack/config/operator-killed", "RBK-3 lost-progress", _returns(rollback_target, "_with_progress", None)
+    ),
+    "skipped-interrupt-is-free": Plant(
+        "mixed/approval/operator-killed", "INS-7 unavailable", _returns(claims, "_skips_interrupt", False)
+    ),
+    "sysctl-is-a-canary": Plant(
+        "mixed/approval/operator-killed", "INS-7 canary", _returns(approvals, "awaits_interrupt", False)
     ),
     "order-ignored": Plant("case/racks-behind-a-predecessor", "ROL-17 order", _returns(Turn, "_is_pending", False)),
     "always-yields": Plant("plain/config/predecessor", "ROL-17 order", _returns(Turn, "yields", True)),

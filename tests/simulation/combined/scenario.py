@@ -60,6 +60,8 @@ class Combined(Scenario):
     """The happenings contain the fix, so the user must not be needed."""
     rolls_back: bool = False
     """The user runs `rollback` when the first node fails."""
+    after: str = ""
+    """A moment that must come before the last happening waits for its own."""
     needs_moments: bool = False
     """Whether it is an error if a happening's moment never comes."""
 

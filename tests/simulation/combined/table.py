@@ -4,13 +4,18 @@ A cell is named `<manifest>/<moment>/<event>`. Two more rows have no event: in `
 is bad, and in `<manifest>/fleet/<trait>` it is good and the first two nodes are unusual.
 In `rolling-back`, a bad driver is being uninstalled by a rollback: a manual one if plain, an automatic one if guarded.
 
+`rollback_table` has the rows for every moment of a rollback, and for mixed fleets.
+
 Three more manifests are `guarded` with a host package and `IfNeeded`. In `needed` the new driver needs its reboot, and
 in `live` it does not. In `repair` the driver stays, and every node has drifted.
 """
 
 from dataclasses import replace
 
-from tests.simulation.combined import neighbours  # noqa: F401 - it adds its events
+from tests.simulation.combined import (
+    neighbours,  # noqa: F401 - it adds its events
+    rollback_table,
+)
 from tests.simulation.combined.events import DRIFTS, EVENTS
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.scenario import (
@@ -63,11 +68,14 @@ _DECLARED = {
     "repair": (driver("1.0.0"), ("inspecting", "waiting", "draining", "config", "rebooting", "soaking")),
 }
 CELLS += [f"{name}/{at}/{event}" for name, (_, moments) in _DECLARED.items() for at in moments for event in EVENTS]
+CELLS += rollback_table.CELLS
 
 
 def cell(name: str) -> Combined:
     """Three nodes get a new driver one at a time, and the event happens two seconds into the first one's moment."""
     manifest, moment, event = name.split("/")
+    if manifest in rollback_table.MANIFESTS:
+        return rollback_table.cell(manifest, moment, event)
     if manifest in _DECLARED:
         return _declared(manifest, cell(f"guarded/{moment}/{event}"))
     is_guarded, wanted = manifest == "guarded", driver("2.0.0")

@@ -33,6 +33,7 @@ from tests.simulation.combined.judge.record import Host, Record, files_of
 from tests.simulation.combined.kubectl import Kubectl
 from tests.simulation.combined.machines import BOOT_SECONDS, Machines, step_seconds
 from tests.simulation.combined.plans import ComparedEngine
+from tests.simulation.combined.predictions import PREDICTIONS
 from tests.simulation.combined.rules import Rules
 from tests.simulation.combined.scenario import BEGIN, MAIN, Combined, Spec, nodewright
 from tests.simulation.combined.user import User
@@ -201,17 +202,20 @@ class CombinedWorld(World):
         if self.scenario.rolls_back:
             await EVENTS["rollback"](self, await self._moment("failed"), LONG)
         for planned in self.scenario.happenings:
+            if self.scenario.after and planned is self.scenario.happenings[-1]:
+                await self._moment(self.scenario.after)
             host = await self._moment(planned["moment"]) if "moment" in planned else None
             await asyncio.sleep(planned["at"])
             each = self.choose(planned)
             host = self.record.hosts.get(each.get("node"), host)
             if host is None or host.gone_at is not None:
                 host = next(reversed(self.record.nodes()), None)
-            if each["do"] not in EVENTS:
+            events = EVENTS | PREDICTIONS
+            if each["do"] not in events:
                 self.meanwhile(self._fault(each))
             elif host is not None:
                 self.act(f"{each['do']} ({host.name})")
-                self.meanwhile(EVENTS[each["do"]](self, host, each.get("seconds", LONG)))
+                self.meanwhile(events[each["do"]](self, host, each.get("seconds", LONG)))
 
     def choose(self, happening: Spec) -> Spec:
         """Return what happens now. `branches` overrides this."""
@@ -291,6 +295,8 @@ class CombinedWorld(World):
         elif moment.kind == "NodeWright":
             self.observer.nodewright_written(moment.name, moment.new)
             rollout = self.record.rollouts.get(moment.name)
+            if rollout and rollout.withdrawn:
+                self.reach("rolled-back" if rollout.is_rolled_back else "requested", self.record.nodes()[0])
             if self.scenario.unattended and rollout and (stalled := rollout.conditions.get("Stalled")):
                 self.complain(f"GUA-7 stalled-{stalled['reason']}: nothing is wrong, and: {stalled['message']}")
         elif moment.kind == "Node":

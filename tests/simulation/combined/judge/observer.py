@@ -17,8 +17,9 @@ from tests.simulation.combined.judge.order import Order
 from tests.simulation.combined.judge.reasons import Reasons
 from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
 from tests.simulation.combined.judge.rollbacks import Rollbacks, in_effect
+from tests.simulation.combined.judge.skipped_interrupts import SkippedInterrupts
 from tests.simulation.combined.judge.stranding import Stranding
-from tests.simulation.combined.judge.withdrawals import is_still_withdrawn
+from tests.simulation.combined.judge.withdrawals import Withdrawals, is_still_withdrawn
 
 CHECKS = (
     Budget,
@@ -29,6 +30,8 @@ CHECKS = (
     Stranding,
     Reasons,
     Rollbacks,
+    Withdrawals,
+    SkippedInterrupts,
     Order,
     Neighbours,
     Failures,
