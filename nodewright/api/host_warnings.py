@@ -4,9 +4,11 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from nodewright.agent import distributions
 from nodewright.agent.declared.files import normalized
 from nodewright.agent.declared.sysctls import path_of
 from nodewright.api.host import Host, Presence, UnitState
+from nodewright.api.nodewright import Interrupt, InterruptType
 from nodewright.api.shape import Fault, child, entry
 
 _OF_THE_KUBELET: Final = {
@@ -30,6 +32,8 @@ _READ_AT_START: Final = re.compile(
     r"|/etc/rancher/(k3s|rke2)/(config|registries)\.yaml|/var/lib/rancher/(k3s|rke2)/agent/etc/(?!containerd/certs\.d/)"
     r"|/home/kubernetes/kubelet-config"
 )
+_OF_CONTAINERD: Final = re.compile(r"/etc/containerd/(config|[^/]*(?<!certs)\.d/[^/]+)\.toml")
+_RUN_CONTAINERD: Final = frozenset({"containerd", *distributions.UNITS["containerd"]})
 _NEVER_LIVE: Final = {
     re.compile(r"/etc/default/grub($|\.d/)"): "has no effect until the boot entries are generated; use kernelArguments",
     re.compile(r"/etc/sysctl\.(conf$|d/)"): "is read only at boot; use sysctls, which also sets the running kernel",
@@ -80,6 +84,19 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
             yield Fault(
                 child(path, "files", index, "content"), None, "contains a private key; store it in a Secret instead"
             )
+
+
+def restart_warnings(host: Host, path: str, interrupt: Interrupt | None) -> Iterator[Fault]:
+    """Yield the files of containerd in a package whose interrupt leaves it running (CFG-4)."""
+    if interrupt is None or interrupt.type is not InterruptType.SERVICE:
+        return
+    if not _RUN_CONTAINERD.isdisjoint(each.removesuffix(".service") for each in interrupt.services):
+        return
+    for kind, items in (("files", host.files), ("lines", host.lines), ("configFiles", host.config_files)):
+        for index, file in enumerate(each.path for each in items):
+            if _OF_CONTAINERD.fullmatch(normalized(file)):
+                message = "is read only when containerd starts; add containerd to the interrupt's services"
+                yield Fault(child(path, kind, index, "path"), file, message)
 
 
 def _argument_warnings(host: Host, path: str) -> Iterator[Fault]:

@@ -15,6 +15,7 @@ _MAPS: Final = ("packages", "sysctls", "sysfs", "kubelet", "set")
 _ABOVE_HOST: Final = ("spec", "packages", None, "host")
 _WITH_COMMAS: Final = (".kernelArguments", ".parameters")
 _FREE_FORM: Final = re.compile(r"\.host\.(kubelet|configFiles\[\d+\]\.set)\b")
+_KUBELET: Final = re.compile(r"\.host\.kubelet\b")
 _TEXT_FIELD: Final = re.compile(r"\.host\.(sysctls\[|sysfs\[|files\[\d+\]\.(owner|group)$)")
 _USUAL_MODES: Final = frozenset({0o400, 0o440, 0o444, 0o500, 0o550, 0o555, 0o600, 0o640, 0o644, 0o700, 0o750, 0o755})
 
@@ -58,6 +59,9 @@ def _below(node: yaml.Node, path: str) -> Iterator[Changed]:
         for where, item in items:
             yield from _below(item, where)
     else:
+        for key, _ in node.value if _FREE_FORM.search(path) else ():
+            if (name := kubectl_yaml.key_of(key)) != key.value and key.value != "<<":
+                yield Changed(Fault(path, None, f'the key {key.value} is read as {name}; quote it: "{key.value}"'))
         for _, where, value in _fields(node, path):
             yield from _below(value, where)
 
@@ -73,6 +77,8 @@ def _converted(node: yaml.ScalarNode, path: str) -> Iterator[Changed]:
         return
     value, written = kubectl_yaml.value_of(node), str(node.value)
     if isinstance(value, int | float) and (read := json.dumps(value)) != written.lower():
+        if _KUBELET.search(path) and not re.match(r"[-+]?0\d", written):
+            return  # the value is what was meant, and admission would reject it in quotes
         advice = needs_quotes(value, written).replace(";", f", so the host gets {read};", 1)
         yield Changed(Fault(path, None, f"{written} {advice}"))
 

@@ -14,6 +14,7 @@ from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import File, is_replaced, normalized
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.errors import AgentError
 from nodewright.agent.formats import data, documents
 from nodewright.agent.formats.data import ABSENT
 
@@ -169,10 +170,23 @@ class Key(Edit):
     def compare(self, machine: Machine, record: Record) -> Difference | None:
         if not self.present and self.file(machine).content is None:
             return None
-        value = self.current(machine, self._content(machine))
+        content = self._content(machine)
+        self._check_path(content)
+        value = self.current(machine, content)
         if self.is_right(value):
             return None
         return Difference(self.label, self.described(value), shown(self.wanted), needs_interrupt=True)
+
+    def warnings(self, machine: Machine) -> Iterator[str]:
+        if not any("." in name for name in self.names):
+            return
+        with contextlib.suppress(AgentError):  # the comparison reports a missing or unreadable file
+            content = self._content(machine)
+            found = documents.load(content, self.format_of(content))
+            for size, name in enumerate(self.names):
+                first, dot, _ = name.partition(".")
+                if dot and isinstance(data.get(found, [*self.names[:size], first]), dict):
+                    yield f'"{name}" is one name, and not a key within {first}; write a nested key as nested names'
 
     def described(self, value: Any) -> str:
         """Return the host's value for a message. Its texts are never shown, because they may be secret (HST-8)."""
@@ -211,6 +225,14 @@ class Key(Edit):
     def format_of(self, content: bytes) -> str:
         """Return the declared format, or else that of the content."""
         return self.format or documents.format_of(self.target, content)
+
+    def _check_path(self, content: bytes) -> None:
+        """Raise AgentError for a number that is meant as a place in a list. A map would replace the whole list."""
+        for size in (size for size, name in enumerate(self.names) if name.isdecimal()):
+            if isinstance(data.get(documents.load(content, self.format_of(content)), self.names[:size]), list):
+                raise AgentError(
+                    f"{dotted(self.names[:size])} is a list, whose entries have no names; set the whole list"
+                )
 
     def _content(self, machine: Machine) -> bytes:
         content = self.file(machine).content

@@ -394,11 +394,12 @@ def host_packages() -> Iterator[Case]:
         host(configFiles=[{"path": "/etc/a", "set": {"a": None, "b": 2**63, "c": json.loads("[" * 33 + "]" * 33)}}]),
         host(configFiles=[{"path": "/etc/a", "set": {str(number): 1 for number in range(513)}}]),
     )
-    yield from _spec("CFG-2", host(kubelet={"maxPods": "200"}))
+    yield from _spec("CFG-2", host(kubelet={"maxPods": "200", "port": -1, "kubeReserved": {"disk": "1GB"}}))
     restarted = {"version": "1.2.3", "interrupt": {"type": "service", "services": ["kubelet"]}}
     paths = ("/var/lib/kubelet/config.yaml", "/etc/a.toml", "/etc/ssh/sshd_config")
     for kinds in (
         {"kubelet": {"maxPod": 200}, "configFiles": [{"path": paths[0], "set": {"maxPods": 200}}]},
+        {"kubelet": {"protectKernelDefaults": True}, "files": [{"path": "/etc/containerd/config.toml", "content": ""}]},
         {"lines": [{"path": path, "line": "a"} for path in paths]},
         {"lines": [{"path": "/etc/a", "match": "A=(.*)", "line": "A=\\1 b", "validate": ["check"]}]},
         {"files": [{"path": "/etc/a.json", "content": "{a: 1}"}]},

@@ -5,6 +5,8 @@ import pytest
 from tests.unit.host.test_commands import linted
 
 REBOOT = "\ninterrupt: {type: reboot}"
+RESTART = "\ninterrupt: {type: service, services: [%s]}"
+CONTAINERD = "host: {configFiles: [{path: /etc/containerd/config.toml, set: {a: 1}}]}"
 
 
 @pytest.mark.parametrize(
@@ -22,6 +24,9 @@ REBOOT = "\ninterrupt: {type: reboot}"
         ("host: {files: [{path: /a, content: a, owner: 010}]}", "warning", "the host gets 8"),
         ("host: {configFiles: [{path: /a.json, set: {a: {b: [1.10]}}}]}", "warning", "the host gets 1.1"),
         ("host: {configFiles: [{path: /a.json, set: {a: off}}]}", "warning", "the host gets false"),
+        ("host: {configFiles: [{path: /a.json, set: {a: {on: 1}}}]}", "warning", 'read as true; quote it: "on"'),
+        ("host: {kubelet: {maxPods: 0110}}" + REBOOT, "warning", "the host gets 72"),
+        (CONTAINERD + RESTART % "kubelet", "warning", "add containerd to"),
         ("host: {files: [{path: /a, content: a, mode: 420}]}", "error", '"0644"'),
         ("host: {files: [{path: /a, content: a, mode: 493}]}", "error", '"0755"'),
         ("host: {files: [{path: /a, content: a, mode: 440}]}", "error", '"440"'),
@@ -47,6 +52,9 @@ def test_a_value_without_its_effect_gets_one_finding(package, severity, message)
         "host: {sysctls: {vm.overcommit_memory: 1, vm.panic_on_oom: 0, kernel.panic: 10, kernel.panic_on_oops: 1}}",
         "host: {sysfs: {/sys/a: '010', -/sys/b: -1}}",
         "host: {configFiles: [{path: /a.json, set: {a: True, b: 1.5, c: 7}}]}",
+        "host: {configFiles: [{path: /a.json, set: {'on': 1, 80: a}}]}",
+        "host: {kubelet: {memoryThrottlingFactor: 0.90, failSwapOn: no}}" + REBOOT,
+        CONTAINERD + RESTART % "kubelet, containerd.service",
         "host: {lines: [{path: /etc/default/grub, line: a}], scripts: [{name: a, apply: update-grub}]}",
         "host: {files: [{path: /etc/sysctl.d/a.conf, content: a}]}" + REBOOT,
     ],

@@ -238,3 +238,25 @@ def test_a_key_that_shares_its_value_through_an_alias_changes_alone(tree):
         "copy": {"a": 1, "b": 2},
         "more": {"a": 1},
     }
+
+
+@pytest.mark.parametrize("fields", [{"set": {"pods": {"0": {"name": "b"}}}}, {"remove": [["pods", "0"]]}])
+def test_a_place_in_a_list_fails_and_the_list_stays(tree, fields):
+    """CFG-1, CFG-4."""
+    tree.put("/etc/a.yaml", "pods:\n- {name: a}\nports: {}\n")
+    original = tree.snapshot()
+    with pytest.raises(AgentError, match=r"pods is a list.*set the whole list"):
+        tree.apply(keys("/etc/a.yaml", **fields))
+    assert tree.snapshot() == original
+    assert tree.apply(keys("/etc/a.yaml", set={"ports": {"0": "a"}})).differences
+
+
+@pytest.mark.parametrize(
+    ("fields", "count"),
+    [({"set": {"cli.debug": True}}, 1), ({"remove": [["cli.debug"]]}, 1), ({"set": {"cli": {"debug.level": 1}}}, 0)],
+)
+def test_a_dotted_name_that_looks_like_a_nested_key_gets_a_warning(tree, fields, count):
+    """CFG-1, CFG-4."""
+    tree.put("/etc/a.toml", "[cli]\ndebug = false\n")
+    for run in (tree.comparison, tree.apply):
+        assert ["not a key within cli" in each for each in run(keys(**fields)).warnings] == [True] * count
