@@ -20,7 +20,7 @@ from nodewright.engine.health.freshness import with_old_reports
 from nodewright.engine.health.returns import with_earlier_health
 from nodewright.engine.node.evaluation import with_health
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.health import is_unconfirmed
+from nodewright.engine.node.health import owes_reboot
 from nodewright.engine.node.progress import Progress, seconds
 from nodewright.engine.node.reboots import is_rebooting
 from nodewright.engine.node.unresponsive import is_ready
@@ -114,7 +114,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
             passed = state.entering(Phase.PASSED, since=rfc3339(context.now))
             return passed if is_removed else replace(state, revision=context.revision)
         return replace(state.entering(Phase.VERIFYING), revision=context.revision)
-    if state.failure == _NOT_REBOOTED and not is_unconfirmed(node.pick, node.node):
+    if state.failure == _NOT_REBOOTED and not owes_reboot(context.scope, node):
         state = state.entering(Phase.VERIFYING)
     is_changing = node.unfinished and is_ready(node.node)  # the stage of a removed package is still ending
     if not state.is_checked or is_changing or _is_disrupted(context, node):
@@ -122,7 +122,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     state = replace(state, since=state.since or _stamp(context.now))
     if is_entering:
         return state  # the patch that completes the last package always says `verifying`
-    if is_unconfirmed(node.pick, node.node) and not node.has_notice:
+    if owes_reboot(context.scope, node) and not node.has_notice:
         return state.entering(Phase.FAILED, since=rfc3339(context.now), failure=_NOT_REBOOTED)
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)

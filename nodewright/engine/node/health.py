@@ -6,7 +6,9 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.api.health import Check, Health
+from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.model.health import Failure, NodeHealth, Phase, health_of
 from nodewright.model.objects import Job, Node
 from nodewright.model.pick import Pick
@@ -74,6 +76,20 @@ def applies(check: Check, node: Node, state: NodeHealth, pick: Pick | None) -> b
 def is_unconfirmed(pick: Pick | None, node: Node) -> bool:
     """Whether the node was asked to reboot and still has the same boot ID (GUA-4)."""
     return pick is not None and pick.unconfirmed == node.status.node_info.boot_id != ""
+
+
+def owes_reboot(scope: Scope, facts: NodeFacts) -> bool:
+    """Whether the node's reboot is unconfirmed, and the spec asks for it now (GUA-4).
+
+    The pick keeps the record while the package is out of the spec, because its entry stays complete (LIF-10).
+    """
+    if not is_unconfirmed(facts.pick, facts.node):
+        return False
+    if facts.health is None:
+        return True
+    packages = filter(None, map(scope.spec.packages.get, facts.health.packages or scope.order))
+    interrupts = (each for package in packages for each in (package.interrupt, *package.config_interrupts.values()))
+    return any(each is not None and each.type is InterruptType.REBOOT for each in interrupts)
 
 
 def _fits(check: Check, node: Node) -> bool:

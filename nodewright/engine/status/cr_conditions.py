@@ -6,7 +6,7 @@ from typing import Final
 from nodewright.api.status import Status
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.facts import Outcome
-from nodewright.engine.node.health import is_unconfirmed
+from nodewright.engine.node.health import owes_reboot
 from nodewright.engine.node.job_views import described
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import WAY_OUT
@@ -70,7 +70,7 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     malformed = [name for name, item in result.facts.items() if item.malformed is not None]
     if malformed:
         yield Wanted("NodeStateMalformed", f"node state is not readable on {first_names(malformed, 'node')}")
-    if unconfirmed := [name for name, item in result.facts.items() if is_unconfirmed(item.pick, item.node)]:
+    if unconfirmed := [name for name, item in result.facts.items() if owes_reboot(result.scope, item)]:
         text = f"{first_names(unconfirmed, 'node')} did not reboot: the boot ID is unchanged"
         yield Wanted("RebootNotConfirmed", f"{text}; reboot the host, or rerun the package with --stage interrupt")
     images = sorted({t.text for t in result.stage_warnings if t.code is Code.IMAGE_PULL})

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.health import applies, expected_checks, is_unconfirmed, is_unverified, with_reboots
+from nodewright.engine.node.health import applies, expected_checks, is_unverified, owes_reboot, with_reboots
 from nodewright.engine.node.if_needed import changes_nothing
 from nodewright.engine.node.marks import marks_of
 from nodewright.engine.node.progress import seconds
@@ -104,7 +104,7 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
             f"you apply a fixed version or configuration, or the checks pass on a retry. To waive them, run: {accept}"
         )
         retry = f"kubectl nodewright health retry {name} {facts.name}"
-        if is_unconfirmed(facts.pick, facts.node):  # the checks cannot pass before the node has rebooted
+        if owes_reboot(context.scope, facts):  # the checks cannot pass before the node has rebooted
             packages = context.scope.spec.packages.items()
             reboots = (key for key, each in packages if each.interrupt and each.interrupt.type is InterruptType.REBOOT)
             where = f"--nodewright {name} --node {facts.name} --stage interrupt"

@@ -4,11 +4,9 @@ Jobs expire and node state can be reset, so neither shows reliably that a host h
 """
 
 import math
-from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from nodewright.api.nodewright import InterruptType
 from nodewright.engine.disruption.disruptive import has_begun_disruption
 from nodewright.engine.node import reboot_requests
 from nodewright.engine.node.cordon_needs import behind_drain
@@ -64,18 +62,5 @@ def _with_reboot(context: Context, facts: NodeFacts, pick: Pick, starts: Starts)
     jobs, unconfirmed = facts.jobs.interrupts, pick.unconfirmed
     if any(view.reboot is Reboot.NOT_CONFIRMED for view in jobs):
         unconfirmed = facts.node.status.node_info.boot_id
-    elif (
-        unconfirmed
-        and facts.health is not None
-        and not _may_reboot(context, facts.health.packages or context.scope.order)
-    ):
-        unconfirmed = ""
     request = reboot_requests.followed(pick.reboot, facts.node, jobs, context.scope.settings, context.now)
     return replace(pick, reboot=request, unconfirmed=unconfirmed)
-
-
-def _may_reboot(context: Context, names: Iterable[str]) -> bool:
-    """Whether one of these packages is still in the spec with a reboot."""
-    packages = filter(None, map(context.scope.spec.packages.get, names))
-    interrupts = (each for package in packages for each in (package.interrupt, *package.config_interrupts.values()))
-    return any(each is not None and each.type is InterruptType.REBOOT for each in interrupts)

@@ -4,6 +4,7 @@ import pytest
 
 from nodewright.model.objects import Condition
 from nodewright.model.times import rfc3339
+from tests.unit.engine.cluster import package
 from tests.unit.engine.guarded_world import REBOOTS, Guarded
 from tests.unit.engine.health_world import GPU, GPUS
 
@@ -64,6 +65,33 @@ def test_an_unconfirmed_reboot_is_reported_and_fails_the_checks(has_health):
         "erroring" if has_health else "complete",
         "RebootNotConfirmed",
     )
+
+
+WITHOUT_THE_REBOOT = {
+    "replaced": {"motd": package()},
+    "no interrupt": {"driver": package()},
+    "another interrupt": {"driver": package(interrupt={"type": "noop"})},
+}
+
+
+@pytest.mark.parametrize("edit", WITHOUT_THE_REBOOT)
+@pytest.mark.parametrize(("away", "status"), [(5, "erroring"), (100, "erroring"), (1000, "complete")])
+def test_an_unconfirmed_reboot_returns_with_the_package_that_asked_for_it(edit, away, status):
+    """GUA-4: the edit is reverted while the node is verified, while it soaks, and after it has passed."""
+    world, health = Guarded("a"), {"checks": [GPUS], "stableFor": "1m", "soak": "5m"}
+    for packages, seconds, says in (
+        ({"driver": package(**REBOOTS)}, 500, "RebootNotConfirmed"),
+        (WITHOUT_THE_REBOOT[edit], away, None),
+        ({"driver": package(**REBOOTS)}, 1000, "RebootNotConfirmed"),
+    ):
+        world.cr(packages=packages, health=health)
+        world.run()
+        world.wait(seconds)
+        assert world.says("RebootNotConfirmed") == says
+    assert world.status("a") == status
+    world.boot("a", "new")
+    world.wait(1000)
+    assert (world.status("a"), world.says("RebootNotConfirmed")) == ("complete", None)
 
 
 def test_a_late_reboot_ends_the_failure_of_an_unconfirmed_one():
