@@ -17,14 +17,18 @@ STEP: Final = re.compile(r"^```sh\n((?:(?!```).*\n)*)```\n(?:\n```text\n((?:(?!`
 
 
 def test_the_tutorial_works_as_written(tmp_path: Path) -> None:
-    """SAF-1, CLI-19a: each block succeeds and prints what the page shows, apart from spacing. `…` is any text."""
+    """SAF-1, CLI-19a, RVT-6: each block succeeds and prints what the page shows, but for spacing. `…` is any text."""
     steps = STEP.findall(page("tutorial"))[2:]  # after the installation and the playground
-    assert len(steps) >= 10
+    assert len(steps) == len(blocks(page("tutorial"), "sh")) - 2 > 0
     with playground(blocks(page("tutorial"), "sh")[1], tmp_path) as terminal:
         for script, shown in steps:
             printed = terminal(script)
             parts = [" ".join(part.split()) for part in re.split("[…\n]", shown)]
             assert [part for part in parts if part not in printed] == []
+        cordons = [
+            terminal(f"nodewright history tuning --node node-000{n} -o json").count('"cordoned"') for n in (1, 2)
+        ]
+    assert cordons == [2, 1], "the repair drained only node-0001, and the bad version reached neither node"
     assert list(tmp_path.glob("*.html"))
 
 
