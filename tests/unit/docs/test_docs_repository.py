@@ -23,7 +23,7 @@ _CHECKS = {
 }
 _PICTURE = re.compile(r"!\[([^\]]*)\]\(([^)]+)\)")
 _TOP = ("controller_runtime/", "nodewright/", "tests/", "docs/", "deploy/", "crds/", "requirements/")
-_OBJECTS = ("nodewright/demo", "nodewright/kernel")  # as kubectl names them; not files
+_OBJECTS = ("nodewright/demo", "nodewright/kernel", "nodewright/tuning")  # as kubectl names them; not files
 
 
 def manifests() -> list[Any]:
