@@ -53,7 +53,7 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
     missing = _OF_THE_KUBELET.keys() - set(map(path_of, host.sysctls))
     if host.kubelet.get("protectKernelDefaults") is True and missing:
         values = ", ".join(f"{key.replace('/', '.')}: {_OF_THE_KUBELET[key]}" for key in sorted(missing))
-        message = f"keeps the kubelet from starting after a reboot, unless the host sets {values}; add them to sysctls"
+        message = f"stops the kubelet after a reboot, unless the host sets {values}; add them to sysctls"
         yield Fault(child(path, "kubelet", "protectKernelDefaults"), None, message)
     for key, value in host.sysctls.items():
         if (needed := _OF_THE_KUBELET.get(path_of(key))) and needed != str(value).strip():
