@@ -1,10 +1,14 @@
 """Hosts that revert, through the operator and the plugin. The hosts are simulated; tests/vm has a real one."""
 
+import json
+import tempfile
+
 import pytest
 
 from nodewright.simulator.simulated_reverts import SimulatedReverts
 from tests.cluster.scenario import Scenario, scenario
 from tests.cluster.test_kubectl_plugin import person
+from tests.unit.host.trees import manifest
 
 pytestmark = pytest.mark.needs("kubectl")
 
@@ -50,6 +54,9 @@ async def test_a_node_that_is_cut_off_returns_halts_the_rollout_and_takes_the_co
     await s.until(lambda: s.events(reason="Reverted") and s.events(first, reason="Reverted"), "both Warnings are there")
     assert (hosts.undone, s.node_state(second), s.ledger(container="interrupt")) == ([first], {}, [])
     hosts.cutting = False
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(json.dumps(manifest(s.name, s.selector, tuning=tuning(2, interrupt=RESTART))), file=file, flush=True)
+        assert "a host reverts tuning by itself" in " ".join((await who.types("plan", "-f", file.name)).split())
     await s.edit(packages={"tuning": tuning(2, revertAfter="2h")})
     await s.until_status("complete", within=180)
     assert (hosts.undone, hosts.reverts.unconfirmed(), len(s.jobs(node=second, stage="confirm"))) == ([first], [], 1)

@@ -99,6 +99,7 @@ def planned_packages(spec: NodeWrightSpec, steps: Mapping[Step, Sequence[str]]) 
                 "stages": list(most.stages) if most is not None else [],
                 "interrupt": package.interrupt.type.value if package.interrupt is not None else None,
                 "dependsOn": dict(package.depends_on),
+                **({"revertAfterSeconds": seconds} if (seconds := package.revert_after_seconds) else {}),
             }
         )
     return found

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from nodewright.api.durations import SECOND, format_duration
 from nodewright.api.hooks import not_called
 from nodewright.api.workloads import Pacing
 from nodewright.cli.flags import Output
@@ -64,6 +65,9 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line("  images are pulled before work starts on each node; this plan assumes that the pulls succeed")
     for name in found.if_needed:
         line(f"  {name} interrupts only the nodes that need it; this plan assumes that all do (see diff --hosts)")
+    for each in (each for each in found.packages if "revertAfterSeconds" in each):
+        time = format_duration(round(each["revertAfterSeconds"] * SECOND))
+        line(f"  a host reverts {each['package']} by itself unless a pod confirms the change within {time}")
     if found.inspections_per_day:
         line(f"  drift detection runs {counted(found.inspections_per_day, 'Job')} per day")
     if found.health:

@@ -9,6 +9,7 @@
     apply: 218,
     upgrade: 192,
     config: 165,
+    confirm: 130,
     interrupt: 272,
     "post-interrupt": 318,
     uninstall: 82,
