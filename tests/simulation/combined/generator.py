@@ -204,6 +204,11 @@ def _inspections(rnd: Random, scenario: Combined) -> None:
         scenario.happenings.insert(rnd.randint(0, len(scenario.happenings)), drift)
 
 
+def _reverts(rnd: Random, scenario: Combined) -> None:
+    if "host" in (wanted := scenario.crs[MAIN]["packages"]["driver"]) and rnd.random() < 0.5:
+        wanted["revertAfter"] = "4m"
+
+
 def _operator_faults(rnd: Random, scenario: Combined) -> Combined | None:
     if rnd.random() > 0.3:
         return None
@@ -229,6 +234,6 @@ def _neighbours(rnd: Random, scenario: Combined) -> None:
 
 FEATURES = (
     _packages, _other_nodewrights, _budgets, _maintenance, _windows, _pacing, _health, _hooks, _workloads, _fleet,
-    _harm, _events, _operator_faults, _rollbacks, _inspections, _neighbours,
+    _harm, _events, _operator_faults, _rollbacks, _inspections, _reverts, _neighbours,
 )  # fmt: skip
 """Each adds to the scenario, or returns a changed copy."""

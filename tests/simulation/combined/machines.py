@@ -141,7 +141,7 @@ class Machines(Ledger):
         host = self._record.hosts[entry.node]
         if entry.event is Event.REBOOT:
             self._went_down(host)
-        elif entry.stage in ("pull", "inspect"):
+        elif entry.stage in ("pull", "inspect", "confirm"):
             self._world.reach(f"{entry.stage}ing", host)
         elif entry.stage and entry.event is Event.START and entry.pod_uid not in host.running:
             self._began(host, entry)

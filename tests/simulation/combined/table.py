@@ -7,7 +7,8 @@ In `rolling-back`, a bad driver is being uninstalled by a rollback: a manual one
 `rollback_table` has the rows for every moment of a rollback, and for mixed fleets.
 
 Three more manifests are `guarded` with a host package and `IfNeeded`. In `needed` the new driver needs its reboot, and
-in `live` it does not. In `repair` the driver stays, and every node has drifted.
+in `live` it does not. In `repair` the driver stays, and every node has drifted. `protected` is `needed` with
+`revertAfter`.
 """
 
 from dataclasses import replace
@@ -66,6 +67,7 @@ _DECLARED = {
     "needed": (driver("2.0.0", "b"), ("inspecting", "draining", "config", "rebooting")),
     "live": (driver("2.0.0"), ("inspecting", "upgrade", "config")),
     "repair": (driver("1.0.0"), ("inspecting", "waiting", "draining", "config", "rebooting", "soaking")),
+    "protected": (driver("2.0.0", "b"), ("config", "confirming", "interrupt", "rebooting", "post-interrupt")),
 }
 CELLS += [f"{name}/{at}/{event}" for name, (_, moments) in _DECLARED.items() for at in moments for event in EVENTS]
 CELLS += rollback_table.CELLS
@@ -108,9 +110,10 @@ def cell(name: str) -> Combined:
 
 def _declared(manifest: str, scenario: Combined) -> Combined:
     drifts = [{"at": 0, "do": "drift-file", "node": node} for node in scenario.nodes if manifest == "repair"]
+    fields = {"revertAfter": "2m"} if manifest == "protected" else {}
     return replace(
         scenario,
         installed={"driver": declared(driver("1.0.0"))},
-        crs={MAIN: scenario.crs[MAIN] | {"packages": {"driver": declared(_DECLARED[manifest][0])}}},
+        crs={MAIN: scenario.crs[MAIN] | {"packages": {"driver": declared(_DECLARED[manifest][0]) | fields}}},
         happenings=[*drifts, *scenario.happenings],
     )

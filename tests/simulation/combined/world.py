@@ -34,6 +34,7 @@ from tests.simulation.combined.kubectl import Kubectl
 from tests.simulation.combined.machines import BOOT_SECONDS, Machines, step_seconds
 from tests.simulation.combined.plans import ComparedEngine
 from tests.simulation.combined.predictions import PREDICTIONS
+from tests.simulation.combined.reverts import Reverts
 from tests.simulation.combined.rules import Rules
 from tests.simulation.combined.scenario import BEGIN, MAIN, Combined, Spec, nodewright
 from tests.simulation.combined.user import User
@@ -76,7 +77,7 @@ class CombinedWorld(World):
         self.record.exemptions = report.exemptions
         self.observer = Observer(self.record, self.note, self.complain)
         self.machines, self.kubectl, self.user = Machines(self), Kubectl(self), User(self)
-        self.host_agents = Agents(self)
+        self.host_agents, self.reverts = Agents(self), Reverts(self)
         self.rules = Rules(self.record, self.claims)
         engine = functools.partial(ComparedEngine, complain=self.complain)
         self.outside = {"engine": engine, "events": SILENT, "progress_seconds": 30.0}
@@ -110,7 +111,7 @@ class CombinedWorld(World):
         self.kubelets = Kubelets(
             client(user_agent="kubelet"), ledger=self.machines, timing=_TIMING, heartbeat_seconds=0.0, clock=self.clock
         )
-        self.kubelets.host = self.host_agents.decide
+        self.kubelets.host = lambda step: self.reverts.decide(step) or self.host_agents.decide(step)
         self.controllers = Controllers(
             client(user_agent="controllers"), clock=self.clock, settings=replace(PATIENT, pod_garbage_seconds=120.0),
             collected=(CONFIG_MAP, NODEWRIGHT), events=False, rng=random.Random(self.scenario.seed),
@@ -129,6 +130,7 @@ class CombinedWorld(World):
             for problem in self.rules.at_the_end(self.journal.now):
                 self.complain(problem)
             await self._silence()
+            self.reverts.at_the_end()
 
     async def _install(self) -> None:
         self.start(self.kubelets.run(), "kubelets")
@@ -302,6 +304,7 @@ class CombinedWorld(World):
         elif moment.kind == "Node":
             self.observer.node_written(moment.name, moment.new, by_operator=moment.by_operator)
             if moment.old is not None and moment.new is not None:
+                self.reverts.node_written(self.record.hosts[moment.name])
                 self._node_changed(self.record.hosts[moment.name], moment.old)
         elif moment.kind == "Pod" and (moment.new is None or moment.new.status.phase == "Failed"):
             self.record.hosts[moment.old.spec.node_name].running.pop(moment.old.metadata.uid, None)
