@@ -45,14 +45,19 @@ def wait_reverted(world, name):
 def test_a_manifest_that_kills_the_kubelet_halts_and_its_correction_completes(world, guest):
     """RVT-3, RVT-4, RVT-6."""
     package, before = {"version": "1.0.0", "interrupt": KUBELET}, guest.sh(STATE)
+    health = {"maxFailed": 0, "stableFor": "5s"}
     fatal = {"featureGates": {"NoSuchGate": True}}  # only the kubelet knows its gates
-    world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": fatal}}}, health={})
+    world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": fatal}}}, health=health)
     wait_reverted(world, "kubelet")
-    assert guest.sh(STATE) == before
-    assert "NoSuchGate" in world.plugin("package", "logs", "logs", "--nodewright=kubelet", "--node=vm")
-    assert "RolloutStopped" in world.plugin("explain", "kubelet")
-    world.apply("kubelet", packages={"logs": package | {"host": {"kubelet": {"containerLogMaxFiles": 3}}}}, health={})
+    world.wait("the node to fail", lambda: world.get("nodewright", "kubelet")["status"]["status"] == "erroring")
+    conditions, restored = world.get("nodewright", "kubelet")["status"]["conditions"], guest.sh(STATE)
+    log = guest.sh("cat /var/log/skyhook/kubelet/logs/1.0.0/post-interrupt-*.log")
+    world.apply(
+        "kubelet", packages={"logs": package | {"host": {"kubelet": {"containerLogMaxFiles": 3}}}}, health=health
+    )
     world.wait_complete("kubelet")
+    assert (restored, "unrecognized feature gate: NoSuchGate" in log) == (before, True)
+    assert ("RolloutStopped", "True") in [(each["type"], each["status"]) for each in conditions]
     assert "containerLogMaxFiles: 3" in guest.read("/etc/kubernetes/kubelet.yaml")
     assert (guest.exists("/etc/nodewright-revert"), world.is_cordoned()) == (False, False)
 
