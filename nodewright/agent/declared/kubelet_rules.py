@@ -18,13 +18,13 @@ from nodewright.agent.formats import data, documents
 
 RESERVED: Final = ("kubeReserved", "systemReserved")
 _NUMBER: Final = r"\d{1,30}(?:\.\d{0,30})?"
-_SIZES: Final = {
+_SIZES: Final[dict[str, int | Fraction]] = {
     "": 1,
     "m": Fraction(1, 1000),
     **{unit: 1000**power for power, unit in enumerate("kMGT", 1)},
     **{f"{unit}i": 1024**power for power, unit in enumerate("KMGT", 1)},
 }
-_SECONDS: Final = {"ms": Fraction(1, 1000), "s": 1, "m": 60, "h": 3600}
+_SECONDS: Final[dict[str, int | Fraction]] = {"ms": Fraction(1, 1000), "s": 1, "m": 60, "h": 3600}
 
 
 class _Fields:
