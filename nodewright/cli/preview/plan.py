@@ -32,6 +32,7 @@ MOST_PASSES: Final = 1000
 """The maximum number of reconciles to plan. A batch takes about two, and batches beyond the limit are not shown."""
 MOST_LOOKS: Final = 500_000
 """The maximum of (planned reconciles * nodes). Planning takes about half a minute to reach this limit."""
+_OBSTACLES: Final = (Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.HELD_BY_CONTROLLER, Code.PREDECESSOR)
 _IN_TURN: Final = (Code.BATCH_FULL, Code.EVALUATION)
 
 
@@ -157,6 +158,6 @@ def _reach_opening(sight: Sight, outcomes: Mapping[str, NodeOutcome], found: For
 
 def _waits(outcome: NodeOutcome) -> bool:
     """Whether a node in the batch is blocked by something that the operator cannot resolve."""
-    if outcome.reason is not None and outcome.reason.code in (Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN):
+    if outcome.reason is not None and outcome.reason.code in _OBSTACLES:
         return True
     return outcome.status.value in ("blocked", "erroring", "paused", "disabled")

@@ -133,6 +133,18 @@ def test_the_command_names_everything_that_will_hold_the_rollback(change):
     assert "cannot start on a, b, c: waiting for NodeWright kernel" in plugin.run(f"rollback {CR_NAME} -y").err
 
 
+@pytest.mark.parametrize(("obstacle", "text"), [("hold", "held by repair"), ("predecessor", "NodeWright kernel")])
+def test_the_command_names_what_holds_the_failed_node(obstacle, text):
+    """RBK-3, OTH-5, CLI-11: that node is still in its batch."""
+    world = installed()
+    world.halt()
+    world.label("a", quarantine="true" if obstacle == "hold" else None)
+    plugin = with_policy(world.copied(), otherControllers={"holds": [{"name": "repair", "label": "quarantine"}]})
+    if obstacle == "predecessor":
+        plugin.cr("kernel", priority=1, packages={"kernel": package()})
+    assert [text in each for each in warnings(plugin) if "cannot start on a" in each] == [True]
+
+
 @pytest.mark.parametrize("command", ["plan", "diff"])
 def test_a_preview_of_the_revert_is_admitted_like_the_revert(command):
     """RBK-6, CLI-11."""
