@@ -53,7 +53,6 @@ def with_failures(
 ) -> HealthRecord:
     """Bring the record's failed, unproven and lost nodes up to date."""
     incomplete = [node for node in facts.values() if not node.complete and node.involved and not _is_released(node)]
-    broken = frozenset(record.proving if context.scope.rolls_back else ())
     record = _without_recovered(with_returns_recorded(context, record, facts), facts)
     origins, entries = dict(record.origins), dict[str, UnprovenNode]()
     for node in sorted(incomplete, key=lambda each: each.name):
@@ -66,7 +65,7 @@ def with_failures(
             record = _with_failed(record, uid, entry, _suspects(node))
         elif node.unproven and uid not in record.failed and (entry.noticed or node.outcome is not Outcome.ERRORING):
             entries[uid] = entry
-    record, lost = _with_deleted(context, replace(record, origins=origins), facts, broken)
+    record, lost = _with_deleted(context, replace(record, origins=origins), facts)
     record = with_losses(context, replace(record, unproven=entries), lost, facts.values(), layout)
     changing = {name for each in entries.values() for name in _suspects(facts[each.name])}
     packages = dict(context.digests) if record.failed or record.lost else {}
@@ -107,13 +106,10 @@ def _with_failed(record: HealthRecord, uid: str, node: UnprovenNode, packages: t
     return replace(record, failed=record.failed | {uid: failed}, failures=failed.number)
 
 
-def _with_deleted(
-    context: Context, record: HealthRecord, facts: Facts, broken: frozenset[str]
-) -> tuple[HealthRecord, list[UnprovenNode]]:
+def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> tuple[HealthRecord, list[UnprovenNode]]:
     """Judge the nodes that were unproven or failed at the last reconcile, and are no longer selected.
 
-    Return the record, and the nodes that were deleted without a failure. `broken` has the UIDs of those that failed
-    with a withdrawn revision: their removal says nothing about the target (RBK-5).
+    Return the record, and the nodes that were deleted without a failure.
     """
     nodes = {uid: _present(uid, each.name, facts) for uid, each in record.unproven.items()}
     if any(node is not None and node.complete and not is_new(node) for node in nodes.values()):
@@ -127,7 +123,7 @@ def _with_deleted(
     for uid in sorted(absent - released):
         if (failed := record.failed.get(uid)) is not None:
             entry = UnprovenNode(failed.name, machine=failed.machine, origin=failed.origin)
-        elif has_failed_by_removal(context, uid, entry := record.unproven[uid]) and uid not in broken:
+        elif has_failed_by_removal(context, uid, entry := record.unproven[uid]):
             record = _with_failed(record, uid, entry, record.changing)
         else:
             lost.append(entry)
