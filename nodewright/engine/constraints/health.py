@@ -118,9 +118,10 @@ def _halted(situation: Situation, review: Review) -> Reason:
         text = f"the rollout is halted: {len(review.record.lost)} nodes in a row were deleted before they had passed"
         return Reason(Code.TOO_MANY_FAILURES, text, f"you apply a fix, or run: {command}", command=command)
     text = f"the rollout is halted: more nodes have failed than maxFailed ({tolerated}) allows"
-    release = (
-        "you apply a fixed version or configuration, the failed nodes recover or are ignored, or you raise maxFailed"
-    )
+    # Admission rejects another version while any node is in an uninstall (ADM-18, RBK-6).
+    uninstalls = any(entry.stage.is_uninstall for node in situation.facts.values() for entry in node.before.values())
+    fix = "" if uninstalls else "you apply a fixed version or configuration, "
+    release = f"{fix}the failed nodes recover or are ignored, or you raise maxFailed"
     if any(
         is_present(uid, each, situation.facts) and situation.facts[each.name].is_blocked
         for uid, each in review.record.failed.items()

@@ -10,7 +10,7 @@ from nodewright.model.rollback_edits import Difference
 from tests.unit.engine.cluster import CR_NAME, package
 from tests.unit.engine.guarded_world import BROKEN, MARKED
 from tests.unit.engine.health_world import DRAINS, GPUS
-from tests.unit.rollback.fleets import REMOVABLE, Fleet, configured, failed, installed
+from tests.unit.rollback.fleets import REMOVABLE, Fleet, admission, configured, failed, installed
 from tests.unit.rollback.test_reading_history import manifest
 
 MIRROR = {"image": "mirror.example/team/pkg"}
@@ -508,3 +508,18 @@ def test_no_fixed_version_is_advised_while_an_uninstall_would_have_it_rejected()
     world.outcomes["b:driver-2.0.0:uninstall"] = "fail"
     world.rollback()
     assert (world.reason("a").code, "fixed version" in world.reason("a").release) == ("BudgetUsedUp", False)
+
+
+@pytest.mark.parametrize("stage", ["driver-2.0.0:uninstall", "driver-1.0.0:apply", "driver-1.0.0:config"])
+def test_a_halted_rollback_advises_a_fixed_version_exactly_when_admission_accepts_one(stage):
+    """RBK-6, GUA-7."""
+    world = installed(REMOVABLE)
+    world.halt(pkg=REMOVABLE)
+    world.outcomes[f"a:{stage}"] = "fail"
+    world.gpus("a", 8)
+    world.rollback()
+    world.wait(100)
+    shown = [world.condition("Stalled")["message"], *(each.release for each in map(world.reason, "abc") if each)]
+    is_rejected = "cannot be changed" in admission(world, driver=package("3.0.0", **REMOVABLE))
+    assert (world.says("Stalled"), is_rejected) == ("TooManyFailures", stage.endswith("uninstall"))
+    assert any("fixed version" in each for each in shown) != is_rejected, shown
