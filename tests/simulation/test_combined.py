@@ -15,6 +15,7 @@ import pytest
 from tests.simulation.combined.events import EVENTS
 from tests.simulation.combined.generator import draw
 from tests.simulation.combined.machines import HARMS, TRAITS
+from tests.simulation.combined.plans import is_in_flight
 from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.table import CELLS, MOMENTS
 
@@ -119,3 +120,18 @@ def test_the_judge_imports_nothing_of_the_product_and_reads_no_pick(path):
     ]
     assert not [each for each in imports if re.search(r"\b(nodewright|pick|entries|claimed)\b", each)]
     assert set(re.findall(r"\{KEY\}/(\w+)", source)) <= {"cordon_", "status_", "rollback"}
+
+
+@pytest.mark.parametrize(("node", "is_excused"), [("written", True), ("idle", False)])
+def test_a_cached_plan_may_differ_only_on_a_node_whose_write_is_in_flight(node, is_excused):
+    """LIF-1."""
+    states = ("status", "build", "nodeState")
+    for difference in (
+        (("outcomes", node, "entries"), {"a": 1}, {}),
+        (("drains",), {node}, set()),
+        (states, {node: 1, "same": 1}, {"same": 1}),
+        ((*states, node, "tools|1.0.0", "state"), "in_progress", "complete"),
+    ):
+        assert is_in_flight(*difference, {"written"}) == is_excused
+    assert not is_in_flight(states, {"written": 1, "idle": 1}, {"idle": 2}, {"written"})
+    assert not is_in_flight(("status", "build", "nodeStatus", "written"), "waiting", "complete", {"written"})

@@ -15,6 +15,7 @@ from nodewright.model.snapshot import PlanSettings, Snapshot
 
 EVERY = 7
 """One plan in so many is compared. Comparing all would make a history half again as expensive."""
+_NODE_STATE = ("status", "build", "nodeState")
 
 
 class ComparedEngine(Engine):
@@ -39,11 +40,21 @@ class ComparedEngine(Engine):
         # An event is announced once, so the cached engine has only those that are new.
         reasons = {each.reason for each in fresh.events}
         fresh = dataclasses.replace(fresh, events=tuple(each for each in cached.events if each.reason in reasons))
-        # A node whose write is in flight keeps the outcome that caused the write, and its watch of pods.
         for path, one, other in _differences(cached, fresh, ()):
-            if (path[0] == "outcomes" and writing & set(path[1:2])) or (path == ("drains",) and one ^ other <= writing):
-                continue
-            self._complain(f"cache {path[0]}: {'.'.join(path)} is {one!r:.300} cached, and {other!r:.300} fresh")
+            if not is_in_flight(path, one, other, writing):
+                self._complain(f"cache {path[0]}: {'.'.join(path)} is {one!r:.300} cached, and {other!r:.300} fresh")
+
+
+def is_in_flight(path: tuple[str, ...], cached: Any, fresh: Any, writing: Set[str]) -> bool:
+    """Whether only nodes that are being written differ.
+
+    Such a node keeps the outcome that caused the write, and so its entries in the status and its watch of pods.
+    """
+    if path == ("drains",):
+        return cached ^ fresh <= writing
+    if path == _NODE_STATE:
+        return all(cached.get(name) == fresh.get(name) for name in {*cached, *fresh} - writing)
+    return any(path[: len(each) + 1] == (*each, name) for each in (("outcomes",), _NODE_STATE) for name in writing)
 
 
 def _differences(cached: Any, fresh: Any, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
