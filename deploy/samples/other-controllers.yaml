@@ -21,6 +21,7 @@ spec:
           - pod-restart-required
           - validation-required
           - uncordon-required
+          - upgrade-failed
       - name: network-operator
         label: nvidia.com/ofed-driver-upgrade-state
         values:
@@ -28,8 +29,12 @@ spec:
           - wait-for-jobs-required
           - pod-deletion-required
           - drain-required
+          - node-maintenance-required
+          - post-maintenance-required
           - pod-restart-required
+          - validation-required
           - uncordon-required
+          - upgrade-failed
       - name: kured # it needs --annotate-nodes
         annotation: weave.works/kured-reboot-in-progress
     labelsDuringChange: # these two would take a rollout's reboot for a fault
