@@ -130,3 +130,5 @@ class Reason(msgspec.Struct, frozen=True, gc=False):
     """The field of the spec that must change to end the wait."""
     approval: str = ""
     """The value of the annotation that grants the pending approval."""
+    predecessor: str = ""
+    """The earlier NodeWright that must complete first."""

@@ -26,7 +26,6 @@ AGAIN_SECONDS: Final = 2.0
 """The delay before an evicted pod is recreated, and between attempts to find a node for it."""
 _NOT_MADE_AGAIN: Final = ("", "Node")
 _CORDON: Final = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
-_HOLDS_REBOOT: Final = re.compile(r"\(PodDisruptionBudget (\S+)\).*evictSystemPods")
 _BUDGET: Final = re.compile(r"The disruption budget (\S+) (?:needs|is still)")
 
 
@@ -185,7 +184,7 @@ def _holding_reboot(node: Node | None) -> set[tuple[str, str]]:
     annotations = node.metadata.annotations if node is not None else {}
     texts = (text for key, text in annotations.items() if key.startswith(keys.DRAIN_BLOCKED_PREFIX))
     pods = (pod for text in texts for pod in BlockingPod.parse_all(text))
-    return {(found[1], pod.key) for pod in pods if (found := _HOLDS_REBOOT.search(pod.message))}
+    return {(pod.budget, pod.key) for pod in pods if pod.holds_reboot}
 
 
 def _takes_pod(node: Node, selector: Mapping[str, str], tolerations: Sequence[Toleration]) -> bool:

@@ -40,7 +40,7 @@ def _causes(sight: Sight, cr: CR, name: str, reason: Reason) -> Iterator[float |
         closed = [each for each in policies if not each.calendar.admits(sight.now)]
         yield min((_closed_since(each, code, sight.now) for each in closed), default=None)
     elif code is Code.PREDECESSOR:
-        earlier = (each for each in sight.catalog.crs() if f"NodeWright {each.name} " in reason.text)
+        earlier = (each for each in sight.catalog.crs() if each.name == reason.predecessor)
         for condition in (it for each in earlier for it in published_conditions(each)):
             if (condition.get("type"), condition.get("status")) in (("Ready", "False"), ("RolledBack", "True")):
                 yield seconds_of(condition.get("lastTransitionTime"))

@@ -224,7 +224,8 @@ class Turn:
             if (spec.sequencing is Sequencing.ALL or _covers(cr, spec, node)) and not _joined_later(cr, node):
                 text = f"waiting for NodeWright {cr.name}, which is rolled back"
                 release = f"you revert or fix the manifest of {cr.name}, or disable it"
-                return Reason(Code.PREDECESSOR, text, release, command=f"kubectl nodewright explain {cr.name}")
+                command = f"kubectl nodewright explain {cr.name}"
+                return Reason(Code.PREDECESSOR, text, release, command=command, predecessor=cr.name)
         return None
 
     def yields(self, node: Node) -> bool:
@@ -306,4 +307,5 @@ def _reason(predecessor: CR, node: str = "") -> Reason:
     if is_deleting(predecessor):
         state, release = " (being deleted)", f"its deletion finishes {where}"
     command = f"kubectl nodewright explain {name} {node}".rstrip()
-    return Reason(Code.PREDECESSOR, f"waiting for NodeWright {name}{state} {where}", release, command=command)
+    text = f"waiting for NodeWright {name}{state} {where}"
+    return Reason(Code.PREDECESSOR, text, release, command=command, predecessor=name)

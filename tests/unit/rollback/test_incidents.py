@@ -523,3 +523,15 @@ def test_a_halted_rollback_advises_a_fixed_version_exactly_when_admission_accept
     is_rejected = "cannot be changed" in admission(world, driver=package("3.0.0", **REMOVABLE))
     assert (world.says("Stalled"), is_rejected) == ("TooManyFailures", stage.endswith("uninstall"))
     assert any("fixed version" in each for each in shown) != is_rejected, shown
+
+
+@pytest.mark.parametrize("is_rolled_back", [False, True])
+def test_the_reason_names_the_predecessor_as_data(is_rolled_back):
+    """CLI-10, RBK-6: `explain` takes the start of the wait from that NodeWright's conditions."""
+    world = failed()
+    if is_rolled_back:
+        world.rollback()
+    world.cr("later", packages={"motd": package()}, priority=900)
+    world.run()
+    reason = world.plan("later").outcomes["c"].reason
+    assert (reason.code, reason.predecessor, "rolled back" in reason.text) == ("Predecessor", CR_NAME, is_rolled_back)
