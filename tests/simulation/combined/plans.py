@@ -15,7 +15,7 @@ from nodewright.model.snapshot import PlanSettings, Snapshot
 
 EVERY = 7
 """One plan in so many is compared. Comparing all would make a history half again as expensive."""
-_NODE_STATE = ("status", "build", "nodeState")
+_NODE_STATES = (("status", "build", "nodeState"), ("status", "whole", "nodeState"))
 
 
 class ComparedEngine(Engine):
@@ -52,9 +52,9 @@ def is_in_flight(path: tuple[str, ...], cached: Any, fresh: Any, writing: Set[st
     """
     if path == ("drains",):
         return cached ^ fresh <= writing
-    if path == _NODE_STATE:
+    if path in _NODE_STATES:
         return all(cached.get(name) == fresh.get(name) for name in {*cached, *fresh} - writing)
-    return any(path[: len(each) + 1] == (*each, name) for each in (("outcomes",), _NODE_STATE) for name in writing)
+    return any(path[: len(each) + 1] == (*each, name) for each in (("outcomes",), *_NODE_STATES) for name in writing)
 
 
 def _differences(cached: Any, fresh: Any, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
