@@ -34,7 +34,12 @@ def ceiling(budget: Spec, nodes: int) -> int:
 
 
 def _bare(value: Any) -> Any:
-    return {key: kept for key, each in value.items() if (kept := _bare(each))} if isinstance(value, dict) else value
+    """The value without the defaults that the API server adds and a stored revision leaves out."""
+    if isinstance(value, list):
+        return [_bare(each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    return {key: kept for key, each in value.items() if (kept := _bare(each)) and (key, kept) != ("state", "Present")}
 
 
 def files_of(declaration: Spec) -> dict[str, str]:
