@@ -123,6 +123,49 @@ def test_the_history_outlives_the_jobs_and_goes_with_the_nodewright(own):
     eventually(lambda: "/record-" not in kubectl("-n", "nodewright", "get", "controllerrevisions", "-o", "name"))
 
 
+def test_an_incident_with_a_taint_a_successor_a_moved_registry_and_a_revert(own):
+    """RBK-2 to RBK-7: only the withdrawn version has the reboot."""
+    guards = {"interruptionBudget": {"count": 1}, "health": HEALTH}
+    bad = package("2.0.0", interrupt={"type": "reboot"})
+
+    async def play(s):
+        canary, _ = await s.nodes(2)
+        await gpus(s, canary, 8)
+        await apply(s, package(driftDetection={"interval": "24h"}))
+        await s.until_status("complete", within=120)
+        await apply(s, bad, **guards)
+        await asyncio.to_thread(own.cluster.kubectl, "annotate", "nodewright", s.name, f"{keys.CHANGE_CAUSE}=ticket 7")
+        await gpus(s, canary, 8)
+        await s.until(lambda: cordoned(s), "the canary is cordoned", within=60)
+        await gpus(s, canary, 7)
+        await s.until(lambda: s.ran("post-interrupt"), "the canary has rebooted", within=120)
+        await s.taint(canary, {"key": "example.com/unhealthy", "effect": "NoExecute"})
+        s.rules("version=1.0.0,stage=config:hang")
+        await s.until(lambda: s.ran("config", node=canary) == 3, "the rollback reaches the tainted node", within=180)
+
+        await s.apply({"tools": package()}, cr=f"{s.name}-later", priority=900)
+        await apply(s, bad | {"image": "mirror.example/pkg"}, **guards)
+        await s.until(lambda: "--cancel" in json.dumps(s.cr().status), "the edit is said to have no effect", within=60)
+        assert "does not end the rollback" in await plugin(s, "explain", s.name)
+        await s.never(lambda: s.ran("apply", cr=f"{s.name}-later"), "the later NodeWright starts", during=2)
+
+        good = json.loads(await plugin(s, "history", s.name, "--revision", "1", "-o", "json"))["packages"]["driver"]
+        assert "driftDetection" in good
+        await apply(s, good, **guards)
+        await s.until(lambda: not reason(s, "RolledBack"), "the revert ends the rollback", within=60)
+        await gpus(s, canary, 8)
+        s.go_on()
+        await s.until_status("complete", within=180)
+        changes = json.loads(await plugin(s, "history", s.name, "--node", canary, "-o", "json"))
+        assert [(each["revision"], len(each["rebooted"])) for each in changes] == [(1, 0), (2, 1), (1, 1)]
+        await s.taint(canary)
+        await s.until_status("complete", cr=f"{s.name}-later", within=120)
+        revisions = json.loads(await plugin(s, "history", s.name, "-o", "json"))["revisions"]
+        assert {each["revision"]: each["changeCause"] for each in revisions}[2] == "ticket 7"
+
+    own.call(play(Scenario(own, "incident")), within=600)
+
+
 def test_an_operator_without_the_permission_still_rolls_out(own):
     """RBK-1."""
     role = ("-n", "nodewright", "role", "nodewright-operator")
