@@ -13,14 +13,15 @@ ROOT = Path(__file__).resolve().parents[3]
 
 @pytest.fixture
 def agent(tmp_path: Path) -> Path:
-    """The program that the image's entry point names."""
+    """The program that the image's entry point names, without the libraries, which no image package may need."""
 
     def inside(text: str) -> str:
         return text.replace("/opt/", f"{tmp_path}/opt/").replace("/usr/local/bin/", f"{tmp_path}/bin/")
 
-    for line in (ROOT / "deploy/agent/Dockerfile").read_text("utf-8").splitlines():
+    last_stage = (ROOT / "deploy/agent/Dockerfile").read_text("utf-8").rpartition("\nFROM ")[2]
+    for line in last_stage.splitlines():
         instruction, _, rest = line.partition(" ")
-        if instruction == "COPY":
+        if instruction == "COPY" and not rest.startswith("--from=libraries "):
             source, target = rest.split()
             path = Path(inside(target))
             if (ROOT / source).is_dir():
