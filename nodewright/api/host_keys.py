@@ -13,7 +13,7 @@ from nodewright.api.quantities import QuantityError, parse_quantity
 from nodewright.api.shape import Fault, child, entry, needs_quotes
 
 _DEEPEST: Final = 32
-_BITS: Final = {Scalar.INT32: 31, Scalar.INT64: 63}
+_BITS: Final = {Scalar.INT32: 32, Scalar.INT64: 64}
 _TEXTS: Final = {
     Scalar.QUANTITY: "must be a quantity, such as 500m or 512Mi",
     Scalar.THRESHOLD: "must be a quantity above 0 or a percentage, such as 500Mi or 10%; 0% turns it off",
@@ -106,8 +106,8 @@ def _mismatch(value: Any, type_: Any) -> str:
         return "must be a string" if isinstance(value, dict | list) else needs_quotes(value, str(value).lower())
     if type_ is bool and not isinstance(value, bool):
         return f"must be true or false{unquote}"
-    if type_ in _BITS and not (is_number and value % 1 == 0 and -(2 ** _BITS[type_]) <= value < 2 ** _BITS[type_]):
-        return f"must be an integer{f' of {_BITS[type_] + 1} bits' if is_number and value % 1 == 0 else unquote}"
+    if type_ in _BITS and not (is_number and value % 1 == 0 and _fits(int(value), _BITS[type_])):
+        return f"must be an integer{f' of {_BITS[type_]} bits' if is_number and value % 1 == 0 else unquote}"
     if type_ is Scalar.NUMBER and not is_number:
         return f"must be a number{unquote}"
     if type_ is Scalar.DURATION and not (
@@ -127,3 +127,7 @@ def _has_form(text: str, type_: Scalar) -> bool:
     except QuantityError:
         return False
     return size > 0 if type_ is Scalar.THRESHOLD else size >= 0
+
+
+def _fits(value: int, bits: int) -> bool:
+    return (~value if value < 0 else value).bit_length() < bits

@@ -1,4 +1,7 @@
-"""The Job that confirms a host's change, and what the Jobs of stages say about that change (RVT-3)."""
+"""The Job that confirms a host's change, and what the Jobs of stages say about that change (RVT-3).
+
+This module shares names with the agent, so the operator imports it only for such a change.
+"""
 
 import hashlib
 import json
@@ -107,8 +110,6 @@ def with_members(job: dict[str, Any], cr: CR, members: Iterable[Entry]) -> dict[
     """Return an interrupt's Job with the unconfirmed changes of the packages that share it."""
     entries = list(members)
     found = [Protection(f"{cr.name}/{each.name}", each.unconfirmed) for each in entries if each.unconfirmed]
-    if not found:
-        return job
     variable = contract.variable(replace(each, is_alone=len(found) == len(entries)) for each in found)
     return _with_containers(job, _with_variable(job["spec"]["template"]["spec"]["initContainers"], variable))
 

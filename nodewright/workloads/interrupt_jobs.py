@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import msgspec
 
-from nodewright.agent.settings import HOST_SERVICES
 from nodewright.api import keys
 from nodewright.api.nodewright import Interrupt, InterruptType, Package
 from nodewright.model.node_state import Entry, Stage
@@ -95,6 +94,8 @@ def interrupt_job(
 
         env.append(restored_units(hosts, interrupt.services))
     if services := _host_services(cr, package, interrupt):
+        from nodewright.agent.settings import HOST_SERVICES
+
         env.append({"name": HOST_SERVICES, "value": " ".join(services)})
     boot_id = node.status.node_info.boot_id
     if interrupt.type is InterruptType.REBOOT:

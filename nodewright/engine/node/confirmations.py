@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from nodewright.agent.revert_contract import CONFIRM, HOLD, RELEASE, REVERTED
 from nodewright.api.nodewright import Package
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
@@ -25,6 +24,12 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.texts import shorten
 from nodewright.words import printable
 from nodewright.workloads.inputs import inputs_of
+
+# The modes and the exit code of `agent.revert_contract`, which the engine may not import.
+CONFIRM: Final = "confirm"
+HOLD: Final = "hold"
+RELEASE: Final = "release"
+REVERTED: Final = 76
 
 _WRITES: Final = (Stage.CONFIG, Stage.UNINSTALL)
 _FIRST: Final = (Stage.APPLY, Stage.UPGRADE)

@@ -16,7 +16,6 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
 from nodewright.model.write_key import job_key
 from nodewright.workloads.claims import CONFIRM_STAGE, node_label
-from nodewright.workloads.confirmations import confirmation_job
 
 
 def confirmation_creates(
@@ -74,6 +73,8 @@ def release_plan(scope: Scope, node: Node, jobs: tuple[Job, ...], snapshot: Snap
 
 
 def _create(cr: CR, scope: Scope, node: Node, wanted: Confirmation) -> JobCreate:
+    from nodewright.workloads.confirmations import confirmation_job
+
     body = confirmation_job(
         cr=cr, entry=wanted.entry, mode=wanted.mode, run=wanted.run, node=node, settings=scope.settings
     )

@@ -31,7 +31,6 @@ from nodewright.model.reason import NEXT_PASS, Code, Reason
 from nodewright.model.withdrawn import replaces
 from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
-from nodewright.workloads.confirmations import with_members, with_protection
 from nodewright.workloads.interrupt_jobs import interrupt_job
 from nodewright.workloads.jobs import image_of, stage_job
 from nodewright.workloads.tolerations import tolerating
@@ -210,6 +209,8 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         crs=context.snapshot.crs,
     )
     if entry.unconfirmed:
+        from nodewright.workloads.confirmations import with_protection
+
         body = with_protection(body, context.cr, _with_undo(package, entry), entry, settings)
     return JobCreate(package_facts.job_name, body, package_facts.name, package_facts.stage.value, run)
 
@@ -290,7 +291,11 @@ def _start_interrupt(
         unproven=context.snapshot.unproven.get(group.job_name, 0),
         traceparent=context.snapshot.traceparent,
     )
-    return JobCreate(group.job_name, with_members(body, context.cr, members), package.name, group.stage.value, run)
+    if any(each.unconfirmed for each in members):
+        from nodewright.workloads.confirmations import with_members
+
+        body = with_members(body, context.cr, members)
+    return JobCreate(group.job_name, body, package.name, group.stage.value, run)
 
 
 def _of_this_cr(scope: Scope, entry: Entry) -> Entry:

@@ -2,6 +2,7 @@
 `held_states`.
 """
 
+from nodewright.agent.revert_contract import REVERTED
 from nodewright.api import keys
 from nodewright.model.node_state import Stage, State
 from nodewright.model.objects import (
@@ -23,6 +24,7 @@ from tests.unit.cli.held_states import (
     state,
     the_batch_is_full,
 )
+from tests.unit.engine.machines import ended
 from tests.unit.engine.test_troubles import waits
 from tests.unit.engine.world import CR_NAME, package, replace
 
@@ -314,4 +316,18 @@ def a_reset_writes_the_nodes() -> Shown:
     world.cr(packages=KERNEL)
     world.order(**{"resetting-until": "9999-12-31T23:59:59-12:00"})
     world.settle()
+    return world
+
+
+@state("Reverted", "the host reverted package kernel", "rerun", LOGS)
+def the_host_has_reverted() -> Shown:
+    """RVT-6"""
+    world, confirm = Shown("n1"), "n1:kernel-1.0.0:confirm"
+    world.outcomes[confirm] = "hang"
+    world.cr(packages={"kernel": {"version": "1.0.0", "revertAfter": "1m", "host": {"sysctls": {"vm.swappiness": 1}}}})
+    world.run()
+    job = world.job(confirm)
+    world._end_pod(job, "Failed", (ended(REVERTED),))
+    world._finish(job, "Failed", "PodFailurePolicy")
+    world.run()
     return world

@@ -4,7 +4,9 @@ import dataclasses
 
 import pytest
 
+from nodewright.agent import revert_contract
 from nodewright.agent.revert_contract import REVERTED
+from nodewright.engine.node import confirmations
 from tests.unit.engine.machines import ended
 from tests.unit.engine.world import SETTINGS, World
 
@@ -99,3 +101,9 @@ def test_a_reboot_before_the_confirmation_keeps_the_identity_of_the_change():
     world.run()
     assert [what for what, _ in world.started].count("n1:os-1.0.0:config") == 2
     assert world.state("n1")["os|1.0.0"].unconfirmed == change
+
+
+@pytest.mark.parametrize("name", ["CONFIRM", "HOLD", "RELEASE", "REVERTED"])
+def test_the_engine_and_the_agent_agree_on_modes_and_the_exit_code(name):
+    """RVT-3"""
+    assert getattr(confirmations, name) == getattr(revert_contract, name)
