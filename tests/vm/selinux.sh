@@ -77,5 +77,7 @@ END
   sed -i 's/^SELINUX=.*/SELINUX=enforcing/' "$root/etc/selinux/config"
   # Debian's rules for tuned do not let it start. So it runs unconfined, like containerd and the kubelet, which have none.
   echo '/usr/sbin/tuned -- system_u:object_r:bin_t:s0' | put /etc/selinux/default/contexts/files/file_contexts.local
+  # The confined mount may not read the kubelet's descriptors, which a subPath needs. This copy is not confined.
+  install "$root/usr/bin/mount" "$root/usr/local/bin/mount"
   with_proc setfiles -F -e /proc /etc/selinux/default/contexts/files/file_contexts /
 }
