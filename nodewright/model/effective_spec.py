@@ -108,6 +108,10 @@ def _with_interrupt(target: Mapping[str, Any], withdrawn: Mapping[str, Any]) -> 
         return target
     if withdrawn.get("interruptPolicy") != InterruptPolicy.IF_NEEDED:
         target = {key: value for key, value in target.items() if key != "interruptPolicy"}
+    if own is not None and own["type"] == theirs["type"] == "service":
+        services = [*own.get("services", ())]
+        more = [each for each in theirs.get("services", ()) if each not in services]
+        return {**target, "interrupt": {**own, "services": services + more}} if more else target
     return {**target, "interrupt": theirs} if own is None or theirs["type"] == "reboot" else target
 
 
