@@ -56,7 +56,12 @@ case $verb in
     echo ActiveState=$(state "$name") ;;
 esac
 """,
-    "journalctl": 'for unit; do :; done; [ $unit != --unit=kubelet ] || echo "kubelet read: $(cat /etc/kubelet.conf)"',
+    "journalctl": """
+for unit; do :; done; [ $unit = --unit=kubelet ] || exit 0
+echo "kubelet read: $(cat /etc/kubelet.conf)"
+printf 'Jan 01 00:00:00 n kubelet[7]: %s\\n' 'panic: unrecognized feature gate: A' 'goroutine 1 [running]:' \\
+  'github.com/spf13/cobra.(*Command).execute(0xc0, {0xc1, 0x5})' '        github.com/spf13/cobra/command.go:1 +0xa'
+""",
     "update-grub": """
 for file in /etc/default/grub.d/*.cfg; do [ ! -e $file ] || . $file; done
 printf "menuentry 'Linux' {\\n\\tlinux /vmlinuz ro%s\\n}\\n" "$GRUB_CMDLINE_LINUX_DEFAULT" >/boot/grub/grub.cfg

@@ -132,7 +132,8 @@ def test_a_kubelet_that_does_not_come_back_is_reverted_at_once_and_its_journal_i
     assert host.state() == before
     assert host.job("post-interrupt", BROKEN) == REVERTED
     assert "the kubelet or the container runtime did not come back" in host.message
-    assert "Z broken" in capfd.readouterr().out
+    log = capfd.readouterr().out
+    assert ["Z broken" in log, "panic: unrecognized feature gate: A" in log, "cobra" in log] == [True, True, False]
 
 
 def test_only_an_edit_or_a_rerun_applies_a_reverted_declaration(host):

@@ -55,11 +55,12 @@ has_time() { # CHANGE: counts the time since the last run
   [ "$left" -gt 0 ]
 }
 
-keep_journal() {
+keep_journal() { # without the frames of a Go panic, which would bury its message
   for change in $changes; do
     [ ! -e "$change/journal" ] || continue
     put "$change/journal" "$(while read -r unit; do
-      timeout 60 journalctl --no-pager --quiet --lines=20 --unit="$unit" 2>&1
+      timeout 60 journalctl --no-pager --quiet --lines=100 --unit="$unit" 2>&1 |
+        grep -vE '\]: ([[:space:]]+[^ ]+\.(go|s):[0-9]+( .*)?|[^ ]+\(.*\))$'
     done <"$change/watched")"
   done
 }
