@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.vm import kubelet
 from tests.vm.guest import on_the_selinux_guest
 from tests.vm.host_packages import dnf_repository, observe, stage
 
@@ -102,3 +103,25 @@ def test_the_agent_reads_what_a_confined_tool_says(quick):
     """HST-9. modprobe runs in a domain of its own."""
     result = stage(quick, "confined", {"kernelModules": [{"name": "nw_none"}]}, check=False)
     assert (result.code, "Module nw_none not found" in result.log) == (1, True)
+
+
+def test_keys_return_at_a_boot_although_another_tool_had_edited_the_files_first(quick, guest):
+    """CFG-2. The boot writes both files again, so it drops the other tool's edits."""
+    config, port = "/etc/containerd/config.toml", {"io.containerd.grpc.v1.cri": {"stream_server_port": "10010"}}
+    unit = f"[Unit]\nBefore=containerd.service\n[Service]\nType=oneshot\nExecStart=cp /root/stock.toml {config}\n"
+    guest.write("/etc/systemd/system/nw-stock.service", f"{unit}[Install]\nWantedBy=multi-user.target\n")
+    guest.sh(f"cp {config} /root/stock.toml; systemctl -q enable nw-stock")
+    host = {"kubelet": {"maxPods": 150}, "configFiles": [{"path": config, "set": {"plugins": port}}]}
+    package = {"version": "1.0.0", "host": host, "interrupt": {"type": "reboot"}}
+    with kubelet.standalone(guest, "--pod-max-pids=-1"):
+        original = kubelet.in_force(guest)
+        guest.sh(f"""sed -i '1a "podsPerCore": 99,' /etc/kubernetes/kubelet/config.json; echo '# theirs' >>{config}""")
+        quick.stage("config", "theirs", package)
+        guest.reboot()
+        fields, journal = kubelet.in_force(guest), guest.sh("journalctl -b -u kubelet -u containerd -t sh")
+        seen = observe(guest, {"port": "ss -Hltnp sport = :10010 | grep -o containerd", "file": f"grep '#' {config}"})
+        quick.stage("uninstall", "theirs", package)
+        guest.sh("systemctl -q disable nw-stock")
+    assert fields == original | {"maxPods": 150}, journal
+    assert (seen["port"], "theirs" in seen["file"]) == ("containerd", False), journal
+    assert not guest.exists("/var/lib/nodewright-boot")

@@ -129,6 +129,11 @@ class Key(Edit):
         """The value, or ABSENT."""
         return self.value if self.present else ABSENT
 
+    @property
+    def states(self) -> list[str]:
+        """The files in which the program keeps state that depends on the key."""
+        return []
+
     def conflicts(self, other: Item) -> bool:
         if not isinstance(other, Key) or self.YIELDS or other.YIELDS:
             return isinstance(other, File)

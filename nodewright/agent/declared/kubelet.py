@@ -73,6 +73,10 @@ class Field(Key):
     root: str = field(default="", compare=False)
     """The kubelet's directory. The undo needs these two even if the kubelet no longer runs."""
 
+    @property
+    def states(self) -> list[str]:
+        return [f"{self.root}/{name}" for name, fields in _STATES.items() if self.names[0] in fields]
+
     def on(self, machine: Machine) -> Item:
         setup = kubelet_setup.find(machine)
         return replace(

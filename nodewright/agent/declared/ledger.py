@@ -29,7 +29,8 @@ _FORMAT: Final = 1
 class Ledger:
     """The stored state. Changes reach the disk with `save`."""
 
-    def __init__(self, host: Host, types: Mapping[str, type[Stored]]) -> None:
+    def __init__(self, host: Host, types: Mapping[str, type[Stored]] | None) -> None:
+        """Without `types`, the stored state is not read. A later agent may have written it."""
         self._host = host
         self.records: dict[str, Record] = {}
         self.declarations: dict[str, str] = {}
@@ -38,7 +39,7 @@ class Ledger:
         """The refreshes, such as a reload of systemd, that written files still need."""
         self._directories: list[str] = []
         self._loaded_fields: dict[str, set[str]] = {}
-        if host.path(_FILE).exists():
+        if types is not None and host.path(_FILE).exists():
             self._load(types)
         self._saved = self._text()
 

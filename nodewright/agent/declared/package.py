@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Callable
 
 from nodewright.agent import mounts
-from nodewright.agent.declared import containerd_guard, edits, reboot_required, validators
+from nodewright.agent.declared import boot_keys, containerd_guard, edits, reboot_required, validators
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.files import File, is_replaced
 from nodewright.agent.declared.item import Difference, Item, NotYetError, Record, digest, item_of
@@ -105,7 +105,8 @@ class HostPackage:
         for record in ledger.records.values():
             with contextlib.suppress(AgentError, OSError):  # it may be another package's (CFG-5)
                 item_of(record).tidy(self.machine)
-        with containerd_guard.guarded(self.machine, [*items, *map(item_of, leaving)], self._give_up):
+        touched = [*items, *map(item_of, leaving)]
+        with boot_keys.updated(self.machine, touched), containerd_guard.guarded(self.machine, touched, self._give_up):
             for record in leaving:
                 self._release(record, result)
             items = self._items()  # a restored link can lead elsewhere

@@ -1,13 +1,13 @@
 """Keeps edited keys in a file that the platform writes again at each boot (CFG-2).
 
-The host has no parser at boot. So the agent keeps two copies, the platform's version and the edited one, and the
-program's unit gets a step before its start: if the file is the platform's version again, the edited one replaces it.
-Any other version stays, and drift detection reports the missing keys.
+The agent keeps two copies, the version that it found and the edited one, and the program's unit gets a step before its
+start. If the file is the first copy again, the second replaces it; that needs only a shell. The platform's version may
+also be unknown, because it has changed or because another tool had edited it first. During a boot, `at_boot` then sets
+the keys in it, if the host has Python. At any other time such a version stays, and counts as drift.
 """
 
 from __future__ import annotations
 
-import contextlib
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -19,7 +19,6 @@ from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.item import Difference, Item, Record
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.errors import AgentError
-from nodewright.agent.formats import data, documents
 
 _DIRECTORY: Final = "/var/lib/nodewright-boot"
 _PLAIN: Final = re.compile(r"[-\w./@]+", re.ASCII)
@@ -49,17 +48,31 @@ class Copies(Item):
         copy = f"{_DIRECTORY}/{self.unit}"
         return f"{copy}.original", f"{copy}.edited", f"/etc/systemd/system/{self.unit}.d/zz-nodewright-keys.conf"
 
+    @property
+    def keys_path(self) -> str:
+        """The list of the keys. `boot_keys` writes it and the program."""
+        return f"{_DIRECTORY}/{self.unit}.keys"
+
+    @property
+    def program_path(self) -> str:
+        """The Python archive that runs `at_boot`."""
+        return f"{_DIRECTORY}/{self.unit}.pyz"
+
+    @property
+    def _all_paths(self) -> tuple[str, ...]:
+        return (self.keys_path, self.program_path, *self.paths)
+
     def conflicts(self, other: Item) -> bool:
         return False
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         if not is_plain(self.target, self.unit):
             raise AgentError(f"a unit cannot name {self.target}; move the file to a path of letters and digits")
-        for each in self.paths:
+        for each in self._all_paths:
             entries.check_writable(machine, each)
 
     def tidy(self, machine: Machine) -> None:
-        for each in self.paths:
+        for each in self._all_paths:
             entries.tidy(machine, each)
 
     def read(self, machine: Machine) -> Any:
@@ -76,7 +89,7 @@ class Copies(Item):
             entries.write(machine, self.paths[2], Entry(self._drop_in().encode(), mode=0o644))
 
     def restore(self, machine: Machine, record: Record) -> None:
-        for each in self.paths:
+        for each in self._all_paths:
             entries.write(machine, each, Entry())
 
     def removal(self, record: Record) -> Difference | None:
@@ -85,10 +98,13 @@ class Copies(Item):
     def _drop_in(self) -> str:
         (original, edited, path), target = self.paths, self.target
         step = (
-            f'[ ! -s {edited} ] || [ ! -s {original} ] || [ "$$(cat {original})" != "$$(cat {target})" ] || '
-            f'{{ echo "{path} sets the keys of NodeWright in {target} again"; cat {edited} >{target}; }}'
+            f'[ -s {edited} ] && now="$$(cat {target})" && [ "$$now" != "$$(cat {edited})" ] || exit 0; '
+            f'if [ -s {original} ] && [ "$$now" = "$$(cat {original})" ]; then '
+            f'echo "{path} sets the keys of NodeWright in {target} again"; cat {edited} >{target}; '
+            f'elif [ -s {self.keys_path} ] && [ "$$(systemctl is-system-running)" = starting ]; then '
+            f"timeout 80 python3 -I -S {self.program_path} {self.keys_path}; fi"
         )
-        comment = f"# Sets keys again if {target} is back at its original. Remove {edited} to keep the original.\n"
+        comment = f"# Sets keys again if the platform has written {target} again. Remove {edited} to stop that.\n"
         return f"{HEADER}{comment}[Service]\nExecStartPre=-/bin/sh -c '{step}'\n"
 
 
@@ -100,18 +116,7 @@ def before_write(machine: Machine, target: str, before: Entry, after: Entry) -> 
     paths = record.item.paths
     original, edited = (entries.read(machine, each).content for each in paths[:2])
     record.item.apply(machine, record)
-    if not (original and edited and _has_edits(target, before.content, original, edited)):
+    # The edited copy must not bring back at boot what another tool has added since, and may have removed by then.
+    if not original or before.content != edited:
         entries.write(machine, paths[0], Entry(before.content, mode=0o600))
     entries.write(machine, paths[1], Entry(after.content, mode=0o600))
-
-
-def _has_edits(target: str, content: bytes, original: bytes, edited: bytes) -> bool:
-    """Whether the content is based on the edited copy. If not, the platform has written a new version."""
-    with contextlib.suppress(documents.UnreadableError):
-        now, old, new = (
-            documents.load(each, documents.format_of(target, each)) for each in (content, original, edited)
-        )
-        paths = [path for each in (old, new) for path, _ in data.leaves(each)]
-        ours = [path for path in paths if not data.same(data.get(old, path), data.get(new, path))]
-        return bool(ours) and all(data.same(data.get(now, path), data.get(new, path)) for path in ours)
-    return False

@@ -4,6 +4,7 @@ import itertools
 import json
 import re
 import subprocess
+import sys
 
 import pytest
 import yaml
@@ -59,11 +60,15 @@ def effective(tree, files):
     return found
 
 
-def start(tree, unit="kubelet.service"):
-    """Run the unit's steps before its start, with all paths moved into the tree."""
+def start(tree, unit="kubelet.service", system="running"):
+    """Run the unit's steps before its start, with all paths moved into the tree. Returns what they print."""
+    python = f'{sys.executable} "$3" "$4" "$5" "${{6#{tree.root}}}" {tree.root}'
+    programs, printed = f"systemctl() {{ echo {system}; }}; timeout() {{ {python} || :; }}; ", ""
     for path in sorted((tree / f"/etc/systemd/system/{unit}.d").glob("*.conf")):
         script = re.search("^ExecStartPre=-/bin/sh -c '(.*)'$", path.read_text(), re.MULTILINE)[1].replace("$$", "$")
-        subprocess.run(["sh", "-c", re.sub(r'(?<=[ >"])/', f"{tree.root}/", script)], check=True, capture_output=True)
+        command = ["sh", "-c", programs + re.sub(r'(?<=[ >"])/', f"{tree.root}/", script)]
+        printed += subprocess.run(command, check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout.decode()
+    return printed
 
 
 @pytest.mark.parametrize("files", PLATFORMS.values(), ids=PLATFORMS)
@@ -129,7 +134,7 @@ def test_a_killed_run_leaves_the_kubelet_all_of_its_fields_or_none(tree, files):
             break
 
 
-def test_a_new_version_of_the_platforms_file_is_not_overwritten_and_a_repair_builds_on_it(tree):
+def test_outside_a_boot_a_new_version_of_the_file_stays_and_a_repair_builds_on_it(tree):
     """CFG-2."""
     tree.put(EKS, JSON)
     tree.apply(PODS)
