@@ -19,6 +19,7 @@ from nodewright.model.node_state import Entry, Stage
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR, PlanSettings
 from nodewright.workloads import jobs
+from nodewright.workloads.agent_probe import probe_command
 from nodewright.workloads.claims import CONFIRM_STAGE, confirmation_name, package_label
 from nodewright.workloads.inputs import dump, inputs_of
 
@@ -26,14 +27,6 @@ _LONGEST_STAGE: Final = 3600
 """How long an agent may hold up the countdown if its stage has no timeout."""
 _RESOURCES: Final = {"requests": {"cpu": "0", "memory": "0"}, "limits": {"cpu": "500m", "memory": "256Mi"}}
 """A full node must not reject the pod, or the host would revert a good change."""
-_PROBE: Final = f"""\
-nodewright-agent --supports {contract.FEATURE} 2>/dev/null && exit
-problem="the agent image $AGENT_IMAGE does not support revertAfter"
-problem="$problem; set AGENT_IMAGE or agentImageOverride to the agent of the operator's release"
-echo "$problem" >&2
-[ ! -e /dev/termination-log ] || echo "$problem" >/dev/termination-log
-exit 1
-"""
 _FAILURE_POLICY: Final = {
     "rules": [
         {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [contract.REVERTED]}},
@@ -101,7 +94,7 @@ def with_protection(
         return job
     first, *agents = job["spec"]["template"]["spec"]["initContainers"]
     if entry.stage is not Stage.POST_INTERRUPT:
-        first = first | {"command": ["/bin/sh", "-c", _PROBE]}
+        first = first | {"command": probe_command(contract.FEATURE, "does not support revertAfter")}
     variable = contract.variable([_protection(cr, package, entry, settings)])
     return _with_containers(job, [first, *_with_variable(agents, variable)], podFailurePolicy=_FAILURE_POLICY)
 

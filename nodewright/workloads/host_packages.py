@@ -16,26 +16,19 @@ from nodewright.api.shape import parse
 from nodewright.model.node_state import Entry, Stage
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR
+from nodewright.workloads.agent_probe import probe_command
 from nodewright.workloads.identity import cached_per_object
 
 SOURCES_MOUNT: Final[Mapping[str, Any]] = {"name": "sources", "mountPath": "/nodewright-sources", "readOnly": True}
 
-_PROBE: Final = f"""\
-nodewright-agent --supports {contract.FEATURE} 2>/dev/null && exit
-problem="the agent image $AGENT_IMAGE cannot run host packages"
-problem="$problem; set AGENT_IMAGE or agentImageOverride to the agent of the operator's release"
-echo "$problem" >&2
-[ ! -e /dev/termination-log ] || echo "$problem" >/dev/termination-log
-exit 1
-"""
-
 
 def probe(image: str, package: Package | None = None, declaration: str = "") -> dict[str, Any]:
     """Return the command of the first container. It has nothing to copy, and checks the agent instead (HST-9)."""
-    host, script = _mounted(package, declaration) if package else Host(), _PROBE
+    host = _mounted(package, declaration) if package else Host()
+    command = probe_command(contract.FEATURE, "cannot run host packages")
     if any(each.validate_with for each in host.files) or any(e.validate_with or e.before or e.all for e in host.lines):
-        script = script.replace(contract.FEATURE, contract.EDITS_FEATURE).replace("host packages", "these file edits")
-    return {"command": ["/bin/sh", "-c", script], "env": [{"name": "AGENT_IMAGE", "value": image}]}
+        command = probe_command(contract.EDITS_FEATURE, "cannot run these file edits")
+    return {"command": command, "env": [{"name": "AGENT_IMAGE", "value": image}]}
 
 
 def sources_volume(package: Package, declaration: str, stage: Stage) -> dict[str, Any] | None:
