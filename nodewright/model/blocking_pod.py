@@ -13,8 +13,6 @@ FAILED: Final = "EvictionFailed"
 RECREATED: Final = "PodRecreated"
 TIMED_OUT: Final = "DrainTimeout"
 MULTIPLE: Final = "MultipleCauses"
-NOT_EVICTED: Final = "The drain evicts system pods only if drainConfig.evictSystemPods is true"
-"""Ends the stored message of a pod whose budget forbids the reboot (SAF-12)."""
 
 
 class BlockingPod(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -44,11 +42,6 @@ class BlockingPod(msgspec.Struct, frozen=True, omit_defaults=True):
     def budget(self) -> str:
         """The pod's PodDisruptionBudget as `namespace/name`, or "". INT-8 stores it as a suffix of the message."""
         return self.message.partition(f"({PDB} ")[2].partition(")")[0]
-
-    @property
-    def holds_reboot(self) -> bool:
-        """Whether the pod stays on the node, and its budget forbids the reboot (SAF-12)."""
-        return self.message.endswith(NOT_EVICTED)
 
     @property
     def key(self) -> str:

@@ -52,7 +52,7 @@ def reply_to(replies: HookReplies | None, call: HookCall) -> HookReply | None:
 
 
 def refusal_text(call: HookCall, reply: HookReply) -> str:
-    """Describe a denial, or a call that returned no decision."""
+    """Describe a denial, or a call that returned no decision. `hook_summary` reads this wording."""
     hook = call.hook
     if reply.verdict is Verdict.DENIED:
         return f"hook {hook.name} denied {'the node' if call.node else f'batch {call.batch}'}: {reply.text}"

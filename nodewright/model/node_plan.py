@@ -35,6 +35,8 @@ class Event(msgspec.Struct, frozen=True, gc=False):
 
     If `series` is None, only events with the same note are merged.
     """
+    related_node: str | None = None
+    """The node that an event on the NodeWright is about. It becomes the Event's `related` object."""
 
 
 class NodePatch(msgspec.Struct, frozen=True, gc=False):

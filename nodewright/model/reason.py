@@ -132,3 +132,12 @@ class Reason(msgspec.Struct, frozen=True, gc=False):
     """The value of the annotation that grants the pending approval."""
     predecessor: str = ""
     """The earlier NodeWright that must complete first."""
+    by_operator: bool = False
+    """The wait ends by itself once the operator's writes are stored."""
+    holds_domain: bool = False
+    """The other nodes of a `together` domain wait for this node, whatever its `code` (WRK-2)."""
+
+
+def until_next_pass(code: Code, text: str) -> Reason:
+    """Return the reason of a wait that ends by itself once the operator's writes are stored."""
+    return Reason(code, text, NEXT_PASS, by_operator=True)

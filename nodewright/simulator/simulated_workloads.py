@@ -48,6 +48,8 @@ class SimulatedWorkloads:
         self._waiting: list[Body] = []
         self._uids: dict[tuple[str, str, str], str] = {}
         self._count = 0
+        self._asked: set[tuple[str, str]] = set()
+        """The node and the pod of each eviction that the operator has requested."""
         self._pods.store.subscribe(self._changed)
         self._nodes.store.subscribe(self._node_changed)
         server.after = self._answered
@@ -158,11 +160,19 @@ class SimulatedWorkloads:
         """
         if change.new is None:
             return
-        before, after = _holding_reboot(change.old), _holding_reboot(change.new)
+        before, after = self._holding_reboot(change.old), self._holding_reboot(change.new)
         for _, pod in sorted(before - after):
             self._timeline.let_go(pod)
         for budget, pod in sorted(after - before):
             self._timeline.held(budget, change.new.metadata.name, pod)
+
+    def _holding_reboot(self, node: Node | None) -> set[tuple[str, str]]:
+        """Return the (budget, pod) pairs that block the node although the operator has not tried to evict the pod."""
+        if node is None:
+            return set()
+        texts = (text for key, text in node.metadata.annotations.items() if key.startswith(keys.DRAIN_BLOCKED_PREFIX))
+        pods = (pod for text in texts for pod in BlockingPod.parse_all(text) if pod.budget)
+        return {(pod.budget, pod.key) for pod in pods if (node.metadata.name, pod.key) not in self._asked}
 
     def _answered(self, request: ApiRequest, answer: ApiResponse) -> None:
         if request.method != "POST" or not request.path.endswith("/eviction"):
@@ -171,20 +181,13 @@ class SimulatedWorkloads:
         pod = self._pods.store.get(f"{namespace}/{name}")
         if pod is None:
             return
+        self._asked.add((pod.spec.node_name, f"{namespace}/{name}"))
         if answer.status == 429:
             cause = _BUDGET.search(answer.body.decode(errors="replace"))
             if cause is not None:
                 self._timeline.held(f"{namespace}/{cause[1]}", pod.spec.node_name, f"{namespace}/{name}")
         elif answer.status < 300 or answer.status == 404:
             self._timeline.let_go(f"{namespace}/{name}")
-
-
-def _holding_reboot(node: Node | None) -> set[tuple[str, str]]:
-    """Return the (budget, pod) pairs that block the node's reboot."""
-    annotations = node.metadata.annotations if node is not None else {}
-    texts = (text for key, text in annotations.items() if key.startswith(keys.DRAIN_BLOCKED_PREFIX))
-    pods = (pod for text in texts for pod in BlockingPod.parse_all(text))
-    return {(pod.budget, pod.key) for pod in pods if pod.holds_reboot}
 
 
 def _takes_pod(node: Node, selector: Mapping[str, str], tolerations: Sequence[Toleration]) -> bool:

@@ -1,20 +1,16 @@
 """Reads hook responses from the `Waiting` condition, because the plugin never calls a hook (HOK-7, HOK-8)."""
 
-import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from nodewright.api.hooks import Hook, When
 from nodewright.api.status import Status
 from nodewright.engine.status.conditions import condition_of
+from nodewright.model import hook_summary
 from nodewright.model.hooks import HookCall, HookReply, Verdict
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import CR
 
-_ENTRY: Final = re.compile(
-    r"(?:^|; )(?P<nodes>[-a-z0-9.]+(?:, [-a-z0-9.]+)*)(?: and (?P<more>[0-9]{1,9}) more)?: hook (?P<hook>[^;]+?) "
-    r"(?:denied the node|denied batch [0-9]+|got no decision from endpoint [^:]+): "
-)
 _VERDICTS: Final = {Code.HOOK_DENIED.value: Verdict.DENIED, Code.HOOK_UNAVAILABLE.value: Verdict.UNKNOWN}
 
 
@@ -33,17 +29,16 @@ class PublishedReplies(Mapping[HookCall, HookReply]):
             return
         stalled = condition_of(cr.published, "Stalled")
         since = 0.0 if (stalled.get("status"), stalled.get("reason")) == ("True", Code.HOOK_UNAVAILABLE) else now
-        hooks, message = {hook.name: hook for hook in cr.spec.hooks}, str(waiting.get("message", ""))
-        entries = list(_ENTRY.finditer(message))
-        named = {node for entry in entries for node in entry["nodes"].split(", ")}
+        hooks = {hook.name: hook for hook in cr.spec.hooks}
+        entries = hook_summary.parse(str(waiting.get("message", "")))
+        named = {node for entry in entries for node in entry.nodes}
         others = [node for node in _waiting_nodes(cr.published) if node not in named]
-        for entry, end in zip(entries, [*(each.start() for each in entries[1:]), len(message)], strict=False):
-            hook, reply = hooks.get(entry["hook"]), HookReply(verdict, message[entry.end() : end], since)
+        for entry in entries:
+            hook, reply = hooks.get(entry.hook), HookReply(verdict, entry.text, since)
             if hook is not None and hook.when is When.BEFORE_BATCH:
                 self._of_batches[hook] = reply
             elif hook is not None:
-                unnamed = others if int(entry["more"] or 0) == len(others) else []
-                for node in (*entry["nodes"].split(", "), *unnamed):
+                for node in (*entry.nodes, *(others if entry.more == len(others) else ())):
                     self._of_nodes[HookCall(hook, str(cr.published.get("revision", "")), node)] = reply
 
     def __getitem__(self, call: HookCall) -> HookReply:

@@ -31,7 +31,7 @@ from nodewright.engine.rollout.predecessors import is_disabled, is_held
 from nodewright.model.node_state import State
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.plan import Plan
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
 from nodewright.node_texts import of_any_node, of_group
@@ -103,7 +103,7 @@ async def show(session: Session, name: str, node: str | None) -> int:
         raise CommandFailed(f'node "{node}" not found; list the nodes with "kubectl get nodes"')
     told = await refusals(session, name, sight.now)
     found = explain(sight, cr, None, told)
-    silent = await leaderless(session, name, [each.node for each in found.held if _is_due(each)], sight.now)
+    silent = await leaderless(session, name, [each.node for each in found.held if each.is_due], sight.now)
     if silent is not None:
         found = explain(sight, cr, silent, told)
     found = replace(found, held=await with_their_time(session, name, found.held))
@@ -159,9 +159,10 @@ def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -
                 held.append(_without_operator(sight, node.name, status, silent, since))
                 continue
             work = has_work_left(sight, cr.name, node.name)
-            release = "the NodeWright's work on the node finishes" if work or CONDITION in conditions else _NOW
+            is_due = not work and CONDITION not in conditions
+            release = _NOW if is_due else "the NodeWright's work on the node finishes"
             command = leaving_command(cr.name, node.name, has_work=work)
-            held.append(Held(node.name, status, LEAVING, why, release, since, command))
+            held.append(Held(node.name, status, LEAVING, why, release, since, command, is_due=is_due))
     return Explanation(cr.name, "deleting", 0, len(held), conditions, held, silent, leaving=True)
 
 
@@ -204,22 +205,19 @@ def _held(
         if silent is not None:
             return _without_operator(sight, name, outcome.status.value, silent, since)
         command = f"kubectl nodewright node status {name} --nodewright {cr.name} -o wide"
-        return Held(name, outcome.status.value, DUE, _due(outcome), _NOW, since, command)
+        return Held(name, outcome.status.value, DUE, _due(outcome), _NOW, since, command, is_due=True)
     since = since_of(sight, cr, name, reason)
     reason = with_cut_off(reason, cr, outcome)
     command = command_for(reason, cr=cr.name, node=name, package=package)
     release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends by itself")
     then = then_for(reason, cr=cr.name, node=name, package=package, namespace=sight.stores.namespace)
-    return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then)
+    is_due = reason.code in _AT_ONCE
+    return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then, is_due)
 
 
-_AT_ONCE: Final = frozenset({DUE, Code.EVALUATION.value, Code.CORDON.value})
+_AT_ONCE: Final = frozenset({Code.EVALUATION, Code.CORDON})
 """The reasons for waiting that end immediately if an operator is running."""
 _NOW: Final = "the operator reconciles the node; no action is needed"
-
-
-def _is_due(held: Held) -> bool:
-    return held.code in _AT_ONCE or held.release == _NOW
 
 
 _BY_THE_OPERATOR: Final = frozenset({Code.CORDON, Code.CONFIG_HELD, Code.ADOPTION, Code.DEPENDENCY})
@@ -235,7 +233,7 @@ def _is_operators_turn(outcome: NodeOutcome) -> bool:
     Such a node is stuck only if the operator is not running or the API server rejects its writes.
     """
     reason = outcome.reason
-    return reason is None or reason.code in _BY_THE_OPERATOR or reason.release == NEXT_PASS
+    return reason is None or reason.code in _BY_THE_OPERATOR or reason.by_operator
 
 
 def _lasting(outcome: NodeOutcome) -> Reason | None:

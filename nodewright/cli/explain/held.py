@@ -29,6 +29,8 @@ class Held:
     since: float | None
     command: str
     then: Then | None = None
+    is_due: bool = False
+    """The wait ends immediately if an operator is running."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""

@@ -20,7 +20,6 @@ NAMESPACE: Final = "default"
 """The namespace that stores the events of cluster-scoped objects."""
 FRESH_SECONDS: Final = 900.0
 """Older events are ignored. A rejected write is retried, and reported again, at least every ten minutes."""
-_NODES: Final = (re.compile(r"\(node (\S+)\)$"), re.compile(r"^node (\S+) could not be written"))
 _CODES: Final[Mapping[str, Code]] = {
     Code.JOB_REFUSED.value: Code.JOB_REFUSED,
     Code.NOT_WRITTEN.value: Code.WRITE_FAILED,
@@ -53,6 +52,7 @@ class _Event(msgspec.Struct, frozen=True, rename="camel"):
     note: str = ""
     series: _Series | None = None
     regarding: _Regarding = _Regarding()
+    related: _Regarding | None = None
 
     @property
     def said(self) -> str | None:
@@ -62,9 +62,14 @@ class _Event(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def node(self) -> str | None:
         """The name of the node that the event is about, if any."""
-        if self.regarding.kind == "Node":
-            return self.regarding.name
-        return next((match[1] for pattern in _NODES if (match := pattern.search(self.note))), None)
+        about = self.related or self.regarding
+        return about.name if about.kind == "Node" else _node_in_earlier_operators_note(self.note)
+
+
+def _node_in_earlier_operators_note(note: str) -> str | None:
+    """Return the node of an event without `related`. Earlier releases named it only in the note."""
+    match = re.search(r"\(node (\S+)\)$", note) or re.match(r"node (\S+) could not be written", note)
+    return match[1] if match else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from nodewright.cli.preview.plan import foresee
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.rollout.predecessors import is_held
 from nodewright.manifests.reader import documents_in
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
 from nodewright.node_texts import of_any_node, of_group
@@ -67,6 +67,4 @@ def _reasons(sight: Sight, cr: CR) -> dict[str, Reason]:
     document.fields["spec"].update(msgspec.json.decode(stored.spec))
     found = foresee(sight, document, _PASSES)
     skipped = _PASSING | _PACING if found.is_cut_short else _PASSING
-    return {
-        name: each for name, each in found.reasons.items() if each.code not in skipped and each.release != NEXT_PASS
-    }
+    return {name: each for name, each in found.reasons.items() if each.code not in skipped and not each.by_operator}

@@ -20,7 +20,6 @@ from nodewright.engine.budgets.room import Denial, Room, single
 from nodewright.engine.budgets.waits import Waits
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.pulls.state import IN_LINE, RETRIED
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
 from nodewright.engine.rollout.decisions import Decided
@@ -29,14 +28,14 @@ from nodewright.engine.rollout.predecessors import is_disabled, is_held, sort_ke
 from nodewright.engine.rollout.round import Round
 from nodewright.model.demand import Group, Place, Precedence, Site, Want
 from nodewright.model.pick import Claim, is_unfinished
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason, until_next_pass
 from nodewright.model.snapshot import Snapshot
 
-_UNHEARD: Final = Reason(
-    Code.EVALUATION, "waiting for the operator to check which nodes the other NodeWrights need", NEXT_PASS
+_UNHEARD: Final = until_next_pass(
+    Code.EVALUATION, "waiting for the operator to check which nodes the other NodeWrights need"
 )
-_UNSETTLED: Final = Reason(
-    Code.EVALUATION, "waiting for the operator to read or update a node that is ahead in the rollout order", NEXT_PASS
+_UNSETTLED: Final = until_next_pass(
+    Code.EVALUATION, "waiting for the operator to read or update a node that is ahead in the rollout order"
 )
 _HOLDS_DOMAIN: Final = ("Hook", "NodesBusy", "PullingImages")
 """The prefixes of the reason codes that make a whole domain wait.
@@ -331,10 +330,7 @@ class Admission:
         holds = {
             name: reason
             for name, reason in self.turns.items()
-            if reason.code.startswith(_HOLDS_DOMAIN)
-            or reason is IN_LINE
-            or reason.release == RETRIED
-            or reason.nodewright
+            if reason.code.startswith(_HOLDS_DOMAIN) or reason.holds_domain or reason.nodewright
         }
         for cohort in self._budgets.cohorts:
             traits = cohort.traits

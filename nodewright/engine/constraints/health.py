@@ -14,7 +14,7 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.review import Review, is_present, waits_to_start
 from nodewright.model.health import Phase
 from nodewright.model.health_record import FailedNode
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason, until_next_pass
 from nodewright.model.texts import shorten
 from nodewright.model.write_key import configmap_key
 from nodewright.words import shortened
@@ -90,7 +90,7 @@ def _superseded(situation: Situation, review: Review) -> dict[str, Reason]:
     if not situation.scope.spec.deployment_policy:
         return {}
     reason, record = (
-        Reason(Code.EVALUATION, "the batches start again for the edited packages", NEXT_PASS),
+        until_next_pass(Code.EVALUATION, "the batches start again for the edited packages"),
         review.record,
     )
     return {
@@ -161,7 +161,7 @@ def _recording(situation: Situation) -> Reason:
     name = keys.health_configmap_name(situation.scope.name)
     answer = situation.snapshot.refused.get(configmap_key(name))
     if answer is None:
-        return Reason(Code.EVALUATION, "the operator is recording a failure or an edit", NEXT_PASS)
+        return until_next_pass(Code.EVALUATION, "the operator is recording a failure or an edit")
     text = f"ConfigMap {name}, which records failed nodes, was rejected: {shorten(answer.text)}"
     return Reason(Code.CONFIG_REFUSED, text, "the API server accepts a retry of the ConfigMap")
 

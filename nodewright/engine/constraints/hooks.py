@@ -3,7 +3,6 @@
 This constraint runs last, so hooks are called only for nodes that would otherwise start now.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -16,13 +15,12 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.rollout.membership import Membership, membership_of
+from nodewright.model import hook_summary
 from nodewright.model.hooks import HookCall, HookReplies, HookReply, Verdict, refusal_text
 from nodewright.model.pick import Pick
 from nodewright.model.reason import Code, Reason
 
 STALLS_AFTER: Final = 3600.0
-_REASONS_SHOWN: Final = 5
-_NAMES_SHOWN: Final = 10
 _REFUSED: Final = (Code.HOOK_DENIED, Code.HOOK_UNAVAILABLE)
 _PENDING: Final = Reason(Code.HOOK_PENDING, "waiting for hooks to allow the next nodes", "every hook allows the nodes")
 
@@ -178,26 +176,10 @@ def _is_unavailable(refusal: _Refusal) -> bool:
 
 def _conditions(refused: dict[str, _Refusal], overdue: set[_Refusal]) -> Iterator[HoldCondition]:
     for code in _REFUSED:
-        if text := _summary({name: each for name, each in refused.items() if each.reason.code is code}):
+        texts = {name: each.reason.text for name, each in refused.items() if each.reason.code is code}
+        if text := hook_summary.dump(texts):
             yield HoldCondition("Waiting", code.value, text)
-    if text := _summary({name: each for name, each in refused.items() if each in overdue}):
+    if text := hook_summary.dump({name: each.reason.text for name, each in refused.items() if each in overdue}):
         yield HoldCondition(
             "Stalled", Code.HOOK_UNAVAILABLE.value, f"a hook has been unavailable for more than an hour: {text}"
         )
-
-
-def _summary(refused: dict[str, _Refusal]) -> str:
-    """List each hook response with the nodes that it blocks, most frequent first.
-
-    `cli/cluster/hook_replies` parses this text.
-    """
-    nodes = defaultdict[str, list[str]](list)
-    for name in sorted(refused):
-        nodes[refused[name].reason.text].append(name)
-    ranked = sorted(nodes.items(), key=lambda each: -len(each[1]))[:_REASONS_SHOWN]
-    return "; ".join(f"{_names(names)}: {text}" for text, names in ranked)
-
-
-def _names(names: Sequence[str]) -> str:
-    more = len(names) - _NAMES_SHOWN
-    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

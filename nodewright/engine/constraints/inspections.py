@@ -6,7 +6,14 @@ from typing import Final
 from nodewright.api import keys
 from nodewright.api.hooks import When
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
-from nodewright.engine.constraints.pulls import GATHER_SECONDS, starts_together
+from nodewright.engine.constraints.preparation import (
+    GATHER_SECONDS,
+    NAMES_SHOWN,
+    line_up,
+    next_nodes,
+    pods_command,
+    starts_together,
+)
 from nodewright.engine.inspections.jobs import is_being_changed
 from nodewright.engine.node.auxiliary_jobs import own_jobs
 from nodewright.engine.node.facts import NodeFacts
@@ -20,7 +27,6 @@ from nodewright.words import shortened
 
 FRESH_SECONDS: Final = 900.0
 POLL_SECONDS: Final = 3.0
-_NAMES_SHOWN: Final = 5
 _IN_LINE: Final = Reason(
     Code.BATCH_FULL,
     "waiting for nodes that are ahead in the rollout order; the host is inspected before its turn",
@@ -40,16 +46,15 @@ def hold(situation: Situation) -> Hold | None:
     if not stale and not is_recording:
         return None
     reason = inspecting(situation, "checking whether the next hosts need the interrupt")
-    held = dict.fromkeys(_slow(situation, stale), reason)
-    due = situation.select(situation.holds.plus(Hold(nodes=held), situation.facts))
+    slow = dict.fromkeys(_slow(situation, stale), reason)
+    due = next_nodes(situation, slow)
     wanted = [node.name for node in due if node.name in stale]
     gathers = (bool(wanted) or is_recording) and _gathers(situation, due, stale)
-    held |= {node.name: reason for node in due if node.name in (waiting if gathers else stale)}
-    message = f"inspecting hosts: {shortened(sorted(held), _NAMES_SHOWN)}"
-    # Without a node that would start, each keeps the reason that it already has.
-    in_line = dict.fromkeys(waiting if gathers else stale, _IN_LINE) if due else {}
+    nodes = line_up(waiting if gathers else stale, due, when_due=lambda _: reason, in_line=_IN_LINE) | slow
+    held = sorted(name for name, its in nodes.items() if its is reason)
+    message = f"inspecting hosts: {shortened(held, NAMES_SHOWN)}"
     return Hold(
-        nodes=in_line | held,
+        nodes=nodes,
         condition=HoldCondition("Waiting", reason.code.value, message),
         ask_again_at=situation.now + POLL_SECONDS if held else None,
         inspect=tuple(wanted),
@@ -94,11 +99,9 @@ def _is_batch_denied(situation: Situation) -> bool:
 
 def inspecting(situation: Situation, text: str) -> Reason:
     """Return the reason of a node that waits for inspections."""
-    scope = situation.scope
-    selector = f"{keys.LABEL_NAME}={keys.label_value(scope.name)},{keys.LABEL_STAGE}={keys.INSPECT_STAGE}"
     return Reason(
         Code.INSPECTING,
         f"{text}; the node stays in service",
         "the inspections finish or time out. They start once no stage runs on the node",
-        command=f"kubectl get pods -n {scope.settings.namespace} -o wide -l {selector}",
+        command=pods_command(situation.scope, keys.INSPECT_STAGE),
     )

@@ -4,24 +4,27 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from nodewright.api import keys
-from nodewright.api.nodewright import NodeWrightSpec
-from nodewright.api.workloads import Pacing
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
+from nodewright.engine.constraints.preparation import (
+    GATHER_SECONDS,
+    NAMES_SHOWN,
+    line_up,
+    next_nodes,
+    pods_command,
+    starts_together,
+)
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.pulls.state import IN_LINE, RETRIED, Pull, Pulls, read_pulls
+from nodewright.engine.pulls.state import IN_LINE, Pull, Pulls, read_pulls
 from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.reason import Code, Reason
 from nodewright.model.texts import shorten
 from nodewright.model.write_key import job_key
+from nodewright.words import shortened
 
-GATHER_SECONDS: Final = 15.0
-"""How long a batch waits for its remaining image pulls after one pull finishes.
-
-The wait is needed because no node can join a batch that has started.
-"""
 STALLS_AFTER: Final = 300.0
 """A shorter outage of a registry does not fail a deployment tool that watches `Stalled` (GUA-7)."""
-_NAMES_SHOWN: Final = 5
+_RETRIED: Final = "a retry succeeds, for example after you fix the image, its version, the registry or the pull secret"
+_AWAITED: Final = "a retry succeeds. A `together` domain waits five minutes for that, and then starts without the node"
 
 
 def hold(situation: Situation) -> Hold | None:
@@ -32,12 +35,10 @@ def hold(situation: Situation) -> Hold | None:
     waiting = (node for node in situation.facts.values() if _needs_pull(situation, node))
     pulls = read_pulls(scope, situation.snapshot, waiting, situation.now)
     held = {name: _failed(situation, each) for name, each in pulls.items() if each.failure}
-    due = situation.select(before.plus(Hold(nodes=held), situation.facts))
+    due = next_nodes(situation, held)
     until = _gathers_until(situation, pulls, due)
-    if due:  # otherwise no node would start anyway, and each keeps its existing reason
-        in_line = {name: IN_LINE for name, each in pulls.items() if until is not None or not each.is_done}
-        starting = (pulls[node.name] for node in due if node.name in in_line)
-        held = in_line | {each.node.name: _pulling(situation, each) for each in starting} | held
+    waits = {name: each for name, each in pulls.items() if until is not None or not each.is_done}
+    held = line_up(waits, due, when_due=lambda name: _pulling(situation, pulls[name]), in_line=IN_LINE) | held
     ends = [each.failing_since + STALLS_AFTER for each in pulls.values() if each.failure]
     stalls_at = min(ends, default=0.0)
     return Hold(
@@ -46,12 +47,6 @@ def hold(situation: Situation) -> Hold | None:
         ask_again_at=min((at for at in (until, *ends) if at and at > situation.now), default=None),
         pulls=Pulls(pulls, before.nodes, may_start=before.everywhere is None),
     )
-
-
-def starts_together(spec: NodeWrightSpec) -> bool:
-    """Whether nodes start in batches, which no node can join later."""
-    has_budget = spec.interruption_budget is not None and spec.interruption_budget.is_set
-    return bool(spec.deployment_policy) or (has_budget and spec.pacing is not Pacing.ROLLING)
 
 
 def _needs_pull(situation: Situation, node: NodeFacts) -> bool:
@@ -88,8 +83,7 @@ def _pulling(situation: Situation, pull: Pull) -> Reason:
     if pull.job is None and (answer := situation.snapshot.refused.get(job_key(pull.job_name(cr)))) is not None:
         text = f"the Job that pulls the node's images was rejected: {shorten(answer.text)}"
         return Reason(Code.JOB_REFUSED, text, "the API server accepts a retry of the Job", answer.at)
-    selector = f"{keys.LABEL_NAME}={keys.label_value(cr)},{keys.LABEL_STAGE}={keys.PULL_STAGE}"
-    command = f"kubectl get pods -n {situation.scope.settings.namespace} -o wide -l {selector}"
+    command = pods_command(situation.scope, keys.PULL_STAGE)
     return Reason(Code.PULLING, "pulling images; the node stays in service", "the pull finishes", command=command)
 
 
@@ -97,21 +91,20 @@ def _failed(situation: Situation, pull: Pull) -> Reason:
     node, policies = pull.node, situation.snapshot.maintenance
     is_awaited = situation.now < pull.failing_since + STALLS_AFTER
     is_awaited = is_awaited and bool(nodes_that_go_together(policies, {node.name: node.node.metadata.labels}))
-    release = "a retry succeeds, for example after you fix the image, its version, the registry or the pull secret"
     return Reason(
         Code.IMAGE_PULL,
         f"{pull.failure}; the node stays in service",
-        RETRIED if is_awaited else release,
+        _AWAITED if is_awaited else _RETRIED,
         command=f"kubectl edit nodewright {situation.scope.name}",
+        holds_domain=is_awaited,
     )
 
 
 def _conditions(held: Mapping[str, Reason], *, stalls: bool) -> Iterator[HoldCondition]:
     if pulling := sorted(name for name, reason in held.items() if reason.code is Code.PULLING):
-        more = f" and {len(pulling) - _NAMES_SHOWN} more" if len(pulling) > _NAMES_SHOWN else ""
-        yield HoldCondition("Waiting", Code.PULLING.value, f"pulling images: {', '.join(pulling[:_NAMES_SHOWN])}{more}")
+        yield HoldCondition("Waiting", Code.PULLING.value, f"pulling images: {shortened(pulling, NAMES_SHOWN)}")
     if failed := sorted(reason.text for reason in held.values() if reason.code is Code.IMAGE_PULL):
-        message = "; ".join(failed[:_NAMES_SHOWN])
+        message = "; ".join(failed[:NAMES_SHOWN])
         yield HoldCondition("Waiting", Code.IMAGE_PULL.value, message)
         if stalls:
             yield HoldCondition("Stalled", Code.IMAGE_PULL.value, message, when_idle=True)

@@ -15,7 +15,7 @@ from nodewright.engine.node.owed import kept_interrupt, owed_interrupts
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.reboots import may_be_rebooting
 from nodewright.engine.node.unresponsive import is_ready
-from nodewright.model.blocking_pod import NOT_EVICTED, PDB, BlockingPod
+from nodewright.model.blocking_pod import PDB, BlockingPod
 from nodewright.model.node_state import Stage
 from nodewright.model.objects import Job, Node, WorkloadPod
 from nodewright.model.reboot_inputs import BudgetView, RebootInputs
@@ -81,7 +81,10 @@ def _message(view: BudgetView) -> str:
         return (
             f"the operator cannot list the PodDisruptionBudgets in {meta.namespace}; check its log and its ClusterRole"
         )
-    return f"the reboot would violate the pod's disruption budget ({PDB} {meta.key}). {NOT_EVICTED}"
+    return (
+        f"the reboot would violate the pod's disruption budget ({PDB} {meta.key}). "
+        "The drain evicts system pods only if drainConfig.evictSystemPods is true"
+    )
 
 
 def _allowance(view: BudgetView, rebooting: Iterable[str]) -> int:

@@ -25,9 +25,8 @@ IN_LINE: Final = Reason(
     Code.BATCH_FULL,
     "waiting for nodes that are ahead in the rollout order; images are not pulled yet",
     "those nodes finish",
+    holds_domain=True,
 )
-RETRIED: Final = "a retry succeeds. A `together` domain waits five minutes for that, and then starts without the node"
-"""The "Unblocks when" text of a failed pull for which the node's domain waits (WRK-2)."""
 BACK_OFF: Final = Doubling(first=10.0, longest=300.0)
 _TIMEOUT_SECONDS: Final = 3600.0
 """The timeout of one attempt if no stage timeout is set."""

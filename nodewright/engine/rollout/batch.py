@@ -25,7 +25,7 @@ from nodewright.engine.rollout.out_of_service import budget_used_up
 from nodewright.engine.rollout.round import Result, Round
 from nodewright.engine.rollout.slots import Slots, can_stop
 from nodewright.model.pick import Pick, after, is_unfinished
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason, until_next_pass
 
 
 def decide(
@@ -94,10 +94,10 @@ _ACTIVE = Decision(Role.ACTIVE)
 _LATER = Decision(
     Role.DEFERRED,
     None,
-    Reason(Code.EVALUATION, "waiting for the operator to start the nodes that it has just selected", NEXT_PASS),
+    until_next_pass(Code.EVALUATION, "waiting for the operator to start the nodes that it has just selected"),
 )
 _NO_NUMBER = 0
-_RECORDING = Reason(Code.EVALUATION, "the operator is recording the results of the batch", NEXT_PASS)
+_RECORDING = until_next_pass(Code.EVALUATION, "the operator is recording the results of the batch")
 
 
 class Batch(Slots):

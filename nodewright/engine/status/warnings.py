@@ -213,7 +213,8 @@ def _jobs(result: PassResult, outcomes: Mapping[str, NodeOutcome]) -> dict[Key, 
         for reason in (*outcome.refused, *([outcome.reason] if outcome.reason is not None else [])):
             if reason.code in (Code.JOB_REFUSED, Code.JOB_NAME_TAKEN):
                 text = f"{reason.text} (node {name})"
-                active[(Code.JOB_REFUSED.value, name, reason.text)] = _warning(Code.JOB_REFUSED, text, reason.stage)
+                event = _warning(Code.JOB_REFUSED, text, reason.stage, node=name)
+                active[(event.reason, name, reason.text)] = event
     for reason in result.foreign:
         active[(reason.code.value, "", reason.text)] = _warning(reason.code, reason.text)
     return active
@@ -221,10 +222,11 @@ def _jobs(result: PassResult, outcomes: Mapping[str, NodeOutcome]) -> dict[Key, 
 
 def _unwritten(outcomes: Mapping[str, NodeOutcome]) -> dict[Key, Event]:
     """Return one Warning for each distinct error message about a rejected write to a node (ROL-20a)."""
-    reasons = (o.reason for o in outcomes.values())
-    texts = {reason.text for reason in reasons if reason is not None and reason.code is Code.WRITE_FAILED}
-    return {(Code.NOT_WRITTEN.value, "", text): _warning(Code.NOT_WRITTEN, text) for text in sorted(texts)}
+    reasons = ((name, outcome.reason) for name, outcome in outcomes.items())
+    nodes = {reason.text: name for name, reason in reasons if reason is not None and reason.code is Code.WRITE_FAILED}
+    code = Code.NOT_WRITTEN
+    return {(code.value, "", text): _warning(code, text, node=node) for text, node in sorted(nodes.items())}
 
 
-def _warning(code: Code, text: str, stage: str = "") -> Event:
-    return Event(EventType.WARNING, code.value, stage or "Reconcile", text)
+def _warning(code: Code, text: str, stage: str = "", node: str | None = None) -> Event:
+    return Event(EventType.WARNING, code.value, stage or "Reconcile", text, related_node=node)

@@ -27,7 +27,7 @@ from nodewright.model.node_plan import JobCreate, PodEviction
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.outcome import Mode
-from nodewright.model.reason import NEXT_PASS, Code, Reason
+from nodewright.model.reason import Code, Reason, until_next_pass
 from nodewright.model.withdrawn import replaces
 from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
@@ -76,8 +76,8 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
     gated = {package.name for package in behind}
     for package in facts.startable:
         if _has_just_been_interrupted(facts, package):
-            recorded = Reason(
-                Code.INTERRUPT_RUNNING, "the operator is recording that the interrupt has finished", NEXT_PASS
+            recorded = until_next_pass(
+                Code.INTERRUPT_RUNNING, "the operator is recording that the interrupt has finished"
             )
             starts.reason = starts.reason or recorded
         elif package.name not in gated or _may_pass(gate, facts):

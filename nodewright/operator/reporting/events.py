@@ -52,6 +52,7 @@ class PlanEvents:
             reason=event.reason,
             action=event.action,
             note=event.note,
+            related=None if event.related_node is None else _node_reference(event.related_node, ""),
             subject=event.note if event.series is None else event.series,
         )
 

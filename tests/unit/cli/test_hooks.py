@@ -2,8 +2,13 @@
 
 import json
 
+import pytest
+
+from nodewright.api.hooks import Hook, When
 from nodewright.cli.preview.plan import foresee
 from nodewright.manifests.reader import documents_in
+from nodewright.model import hook_summary
+from nodewright.model.hooks import HookCall, HookReply, Verdict, refusal_text
 from tests.unit.cli.held_hook_states import asked
 from tests.unit.engine.hook_world import DENY, TICKET
 
@@ -17,6 +22,23 @@ def test_explain_shows_the_reply_for_nodes_that_the_condition_only_counts():
     found = world.explained()
     assert [each.text.rpartition(": ")[2] for each in found.held] == [DENY[1]] * 13 + ["another reason"]
     assert found.conditions["Waiting"] == world.says("Waiting")[1]
+
+
+@pytest.mark.parametrize(
+    ("verdict", "node", "stored"),
+    [
+        (Verdict.DENIED, "a", "a, b.example: hook ticket denied the node: no: later; ask"),
+        (Verdict.DENIED, "", "a, b.example: hook ticket denied batch 2: no: later; ask"),
+        (Verdict.UNKNOWN, "a", "a, b.example: hook ticket got no decision from endpoint desk: no: later; ask"),
+    ],
+)
+def test_the_operator_and_the_plugin_of_any_release_agree_on_the_wording_of_responses(verdict, node, stored):
+    """HOK-7, HOK-8"""
+    text = refusal_text(
+        HookCall(Hook(**TICKET | {"when": When.BEFORE_NODE}), "", node, batch=2), HookReply(verdict, "no: later; ask")
+    )
+    assert hook_summary.dump({"b.example": text, "a": text}) == stored
+    assert hook_summary.parse(f"{stored}; {stored}") == [("ticket", "no: later; ask", ["a", "b.example"], 0)] * 2
 
 
 def test_plan_lists_the_hooks_and_assumes_that_they_allow():

@@ -355,6 +355,16 @@ def test_a_write_that_the_operator_was_refused_is_read_from_its_events(
     assert found["gpu-0"]["command"] == "kubectl describe nodewright demo"
 
 
+@pytest.mark.parametrize(("reason", "code"), [("JobNotCreated", "JobNotCreated"), ("NodeNotWritten", "WriteFailed")])
+def test_the_node_of_a_rejected_write_is_known_although_the_note_is_truncated(demo, reason, code):
+    """CLI-10, JOB-15a"""
+    demo.cr(status=published())
+    for node in ("gpu-0", "gpu-1"):
+        demo.node(node)
+    event(demo, reason, "Job demo-x was rejected: a long mess…", ago=30, related="gpu-0")
+    assert [each["reason"] for each in reasons(demo).values()] == [code, "Due"]
+
+
 def test_a_new_node_that_cannot_be_tainted_does_not_read_as_if_it_started(demo: World) -> None:
     """CLI-10, RTR-3: the Warning is on the node"""
     demo.cr(status=published())
@@ -366,7 +376,7 @@ def test_a_new_node_that_cannot_be_tainted_does_not_read_as_if_it_started(demo: 
     assert found["gpu-0"]["command"] == "kubectl describe node gpu-0"
 
 
-def event(world: World, reason: str, note: str, *, ago: float, regarding: str = "NodeWright/demo") -> None:
+def event(world: World, reason: str, note: str, *, ago: float, regarding: str = "NodeWright/demo", related="") -> None:
     kind, _, name = regarding.partition("/")
     said = (datetime.now(UTC) - timedelta(seconds=ago)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
     world.load(
@@ -376,7 +386,7 @@ def event(world: World, reason: str, note: str, *, ago: float, regarding: str = 
             "reportingController": "nodewright", "reportingInstance": "operator-1", "action": "Reconcile",
             "reason": reason, "type": "Warning", "note": note,
             "regarding": {"apiVersion": keys.API_VERSION if kind == "NodeWright" else "v1", "kind": kind, "name": name},
-        }
+        } | ({"related": {"apiVersion": "v1", "kind": "Node", "name": related}} if related else {})
     )  # fmt: skip
 
 

@@ -132,6 +132,7 @@ def test_a_run_survives_the_refusal_of_its_job() -> None:
     assert pick is not None
     assert world.running() == []
     assert [(e.reason, e.action) for e in world.events] == [("JobNotCreated", "apply")], "OBS-6a"
+    assert [e.related_node for e in world.events] == ["n1"], "JOB-15a"
     assert world.plan().wake_at == world.refused[job_key(name)].at + 10
     world.now += 11
     world.settle()
