@@ -206,6 +206,27 @@ class ApiServer:
         loaded: Object = msgspec.json.decode(answer.body)
         return loaded
 
+    def stored(self, resource: Resource) -> dict[str, Object]:
+        """Return the stored objects by key (`name` or `namespace/name`). Do not modify them."""
+        objects = self._core.store.shelf((resource.group, resource.plural)).objects
+        return {key: each.fields for key, each in objects.items()}
+
+    def overwrite(self, resource: Resource, item: Mapping[str, Any]) -> Object:
+        """Store an object as it is, with a new resourceVersion, as a write to etcd would. Return it as stored.
+
+        Nothing is validated or defaulted, so a test can set any state in one step. The object must have a UID.
+        """
+        fields: Object = msgspec.json.decode(msgspec.json.encode(item))
+        for name in ("apiVersion", "kind"):
+            fields.pop(name, None)
+        meta = fields["metadata"]
+        key = f"{meta['namespace']}/{meta['name']}" if resource.namespaced else meta["name"]
+        return self._core.store.put((resource.group, resource.plural), key, fields).fields
+
+    def erase(self, resource: Resource, key: str) -> Object:
+        """Remove an object regardless of its finalizers. Return its last state. Raises `KeyError` if it is absent."""
+        return self._core.store.remove((resource.group, resource.plural), key).fields
+
     def expire_window(self, resource: Resource | None = None) -> None:
         """Compact the change history of one resource, or of all resources.
 

@@ -71,6 +71,8 @@ class Watch:
         self._over = False
         self._lost = False
         self._frozen = False
+        self._after = 0
+        """The watch sends only what is newer than this resourceVersion."""
         self._position = self._begin(request)
 
     async def chunk(self) -> bytes:
@@ -86,19 +88,34 @@ class Watch:
             if self._lost:
                 raise AnswerLostError
             if not self._frozen:
-                self._read()
-                if self._pending:
-                    ready, self._pending = self._pending[:LONGEST_CHUNK], self._pending[LONGEST_CHUNK:]
-                    return b"".join(ready)
+                if ready := self.poll():
+                    return ready
                 if self._over:
                     return b""
                 now = loop.time() + TIMER_SLACK
                 if self._bookmarks and now >= self._next_bookmark:
                     self._next_bookmark = loop.time() + BOOKMARK_SECONDS
-                    return self._bookmark(self._core.store.version)
+                    if bookmark := self.bookmark():
+                        return bookmark
                 if now >= self._ends:
                     return b""
             await self._wait()
+
+    def poll(self) -> bytes:
+        """Return the next lines without waiting. A reader that only polls gets no timeout and no periodic bookmarks."""
+        self._read()
+        ready, self._pending = self._pending[:LONGEST_CHUNK], self._pending[LONGEST_CHUNK:]
+        return b"".join(ready)
+
+    def bookmark(self) -> bytes:
+        """Return a bookmark, or nothing if the watch began at a version that the server has yet to reach."""
+        version = self._core.store.version
+        return self._bookmark(version) if version >= self._after else b""
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the watch has ended."""
+        return self._over
 
     def close(self) -> None:
         """Close the watch from the client's side. Idempotent."""
@@ -152,7 +169,7 @@ class Watch:
             if initial == "true" and self._bookmarks:
                 self._pending.append(self._bookmark(self._core.store.version, end_of_state=True))
             return self._shelf.end
-        version = int(asked) if asked else self._core.store.version
+        version = self._after = int(asked) if asked else self._core.store.version
         position = self._shelf.position_of(version)
         if position is None:
             return self._refuse(expired(f"too old resource version: {version} ({self._shelf.forgotten})"))
@@ -189,7 +206,7 @@ class Watch:
         The event is DELETED if the object stops matching the watch's selectors, and ADDED if it starts to match.
         """
         selection = self._selection
-        if not selection.covers(event.key):
+        if event.version <= self._after or not selection.covers(event.key):
             return None
         before = event.previous is not None and selection.matches(event.previous)
         after = event.type != "DELETED" and selection.matches(event.stored)

@@ -13,7 +13,7 @@ from controller_runtime.testing.control_plane import ControlPlane
 from controller_runtime.testing.controllers import Controllers
 from controller_runtime.transport import Client, load_config
 from tests.contract.controllers.place import NAMESPACE, Place, running
-from tests.unit.runtime.model_server import LoopClock
+from tests.unit.runtime.widget_server import LoopClock
 
 Scene = Callable[[], AbstractAsyncContextManager[Place]]
 

@@ -15,7 +15,7 @@ from nodewright.operator.caches import api_resources as resources
 from tests.unit.migration.legacy_objects import NEW, OLD, PACKAGES
 from tests.unit.migration.test_takeover import Api, Events
 from tests.unit.operator.benchtop import make_stores
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 
@@ -61,7 +61,7 @@ async def test_an_old_finalizer_that_cannot_be_removed_is_no_riddle(error: ApiEr
     assert "webhook configurations" in note
     world.api.faults[1:] = []
     await world.mirroring.skyhook("fleet")
-    assert world.api.objects["skyhooks", "fleet"]["metadata"]["finalizers"] == []
+    assert ("skyhooks", "fleet") not in world.api.objects
 
 
 async def test_a_skyhook_that_is_refused_has_a_way_out_though_it_is_read_only() -> None:

@@ -1,8 +1,8 @@
 """Taking over a fleet in every state an old operator leaves behind, killed before any write: the same end, at most two
 writes a node.
 
-On a fake API server, with the operator's own way of writing nodes; each life has fresh stores and remembers nothing
-(MIG-3 to MIG-5).
+On the embedded API server, with the operator's own way of writing nodes; each life has fresh stores and remembers
+nothing (MIG-3 to MIG-5).
 """
 
 import copy
@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from controller_runtime.cache import Store
-from controller_runtime.transport import Forbidden, Invalid, Resource
+from controller_runtime.transport import Forbidden, Invalid
 from nodewright.migration.cluster_view import ClusterView
 from nodewright.migration.legacy import LegacyObject
 from nodewright.migration.old_state import taken_over
@@ -26,7 +26,7 @@ from nodewright.operator.writes.observed_writes import Cluster, StaleCache
 from nodewright.operator.writes.write_memory import Tally
 from tests.unit.migration.legacy_objects import NEW, OLD
 from tests.unit.operator.benchtop import FixedClock, make_stores
-from tests.unit.operator.fake_api import FakeApi, refusal
+from tests.unit.operator.recording_client import RecordingClient, refusal
 
 pytestmark = pytest.mark.looptime
 
@@ -39,8 +39,8 @@ class KilledError(Exception):
     """The operator is dead."""
 
 
-class Api(FakeApi):
-    """Lists by label too; `lives_for` writes, then every request ends the operator."""
+class Api(RecordingClient):
+    """`lives_for` writes, then every request ends the operator."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -54,14 +54,6 @@ class Api(FakeApi):
             return KilledError()
         self.lives_for -= 1
         return None
-
-    async def list(self, resource: Resource, **selectors: Any) -> bytes:
-        label = selectors.get("label_selector")
-        found = [each for (plural, _), each in self.objects.items() if plural == resource.plural]
-        items = [each for each in found if label is None or label in each["metadata"].get("labels", {})]
-        if (namespace := selectors.get("namespace")) is not None:
-            items = [each for each in items if each["metadata"].get("namespace", "nodewright") == namespace]
-        return msgspec.json.encode({"kind": "List", "metadata": {}, "items": items})
 
 
 class Events:
@@ -168,13 +160,14 @@ def fleet() -> Api:
         ("pod-here", "fleet", "nodewright"),
         ("third-pod", "third", "skyhook"),
     ):
-        api.put(resources.POD, {"metadata": {"name": name, "namespace": namespace, "labels": {f"{OLD}/name": cr}}})
+        metadata = {"name": name, "namespace": namespace, "labels": {f"{OLD}/name": cr}}
+        api.put(resources.POD, {"metadata": metadata, "spec": {}})
     return api
 
 
 def shown(api: Api) -> dict[Any, Any]:
     """Everything, but for versions and the times of conditions."""
-    objects = copy.deepcopy(api.objects)
+    objects = copy.deepcopy(dict(api.objects))
     for each in objects.values():
         each["metadata"].pop("resourceVersion")
         for condition in each.get("status", {}).get("conditions", []):

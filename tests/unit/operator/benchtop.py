@@ -1,5 +1,5 @@
-"""One cluster for the executor's tests: a fake API server, the real stores, and an executor whose wishes for passes are
-recorded.
+"""One cluster for the executor's tests: the embedded API server, the real stores, and an executor whose wishes for
+passes are recorded.
 """
 
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ from nodewright.operator.caches.informers import Stores, empty_stores
 from nodewright.operator.caches.pod_watches import PodWatches
 from nodewright.operator.caches.snapshots import Catalog
 from nodewright.operator.reconcile.executor import Executor
-from tests.unit.operator.fake_api import FakeApi
+from tests.unit.operator.recording_client import RecordingClient
 
 NAMESPACE = "nodewright"
 STATE = keys.node_state_key("cr")
@@ -37,7 +37,7 @@ class FixedClock(SystemClock):
 class Bench:
     """What a test of writes needs."""
 
-    api: FakeApi
+    api: RecordingClient
     stores: Stores
     executor: Executor
     catalog: Catalog
@@ -96,9 +96,10 @@ class Bench:
 def job_body(name: str, *, cr: str = "cr", node: str = "n1") -> dict[str, Any]:
     labels = {keys.LABEL_NAME: cr, keys.LABEL_NODE: node}
     owner = {"apiVersion": keys.API_VERSION, "kind": "NodeWright", "name": cr, "uid": f"uid-{cr}", "controller": True}
+    pod = {"restartPolicy": "Never", "containers": [{"name": "step", "image": "x"}]}
     return {
         "metadata": {"name": name, "namespace": NAMESPACE, "labels": labels, "ownerReferences": [owner]},
-        "spec": {},
+        "spec": {"template": {"metadata": {}, "spec": pod}},
     }
 
 
@@ -123,7 +124,7 @@ def make_stores() -> Stores:
 
 
 def make_bench() -> Bench:
-    api, stores = FakeApi(), make_stores()
+    api, stores = RecordingClient(), make_stores()
     pods = PodWatches(
         cast(Any, api),
         namespace=NAMESPACE,

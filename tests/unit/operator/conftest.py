@@ -17,7 +17,7 @@ def _no_loop_left_by_a_plugin() -> None:
 
 @pytest.fixture
 async def bench() -> AsyncIterator[Bench]:
-    """A started executor on a fake API server; it is stopped, statuses flushed, when the test ends."""
+    """A started executor on the embedded API server; it is stopped, statuses flushed, when the test ends."""
     made, started, over = make_bench(), anyio.Event(), anyio.Event()
 
     async def lead() -> None:

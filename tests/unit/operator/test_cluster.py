@@ -11,7 +11,7 @@ from controller_runtime.transport import Client, NotFound, NotServed, PatchType
 from controller_runtime.transport.errors import Status, api_error
 from nodewright.operator.caches import api_resources
 from nodewright.operator.writes.observed_writes import Cluster, Target, is_refusal
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 

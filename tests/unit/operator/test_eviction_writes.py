@@ -14,7 +14,7 @@ from nodewright.model.objects import ObjectMeta, WorkloadPod
 from nodewright.model.snapshot import CR
 from nodewright.operator.writes.eviction_writes import EvictionWrites
 from nodewright.operator.writes.write_memory import Evicted, Tally, WriteMemory
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 POD = msgspec.convert({"metadata": {"name": "web", "namespace": "default", "uid": "w"}}, WorkloadPod)
 

@@ -1,4 +1,4 @@
-"""What the executor does with a plan: order, parallel writes, events, numbers; against a fake API server and real
+"""What the executor does with a plan: order, parallel writes, events, numbers; with the embedded server and real
 stores.
 """
 
@@ -24,7 +24,7 @@ from nodewright.model.plan import FinalizerChange, Plan, StatusDraft
 from nodewright.operator.caches import api_resources
 from nodewright.operator.reconcile.executor import WAIT_SECONDS
 from tests.unit.operator.benchtop import NODE_EVENT, PICK, STATE, Bench, apply, create, started
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 EVENT = Event(EventType.NORMAL, "Apply", "apply", "done")
@@ -342,7 +342,7 @@ async def test_the_number_of_a_written_pick_stays_taken_when_its_node_goes(bench
     bench.add_cr()
     picks = [Pick(rollout=2, batch=1, compartment="__default__", order=order, time=PICK.time) for order in (0, 4, 9)]
     nodes = [bench.add_node(name) for name in ("n0", "n4", "n9")]
-    bench.api.objects.pop(("nodes", "n9"))
+    del bench.api.objects["nodes", "n9"]
     plans = [
         NodePlan(node=node, patch=NodePatch(annotations={STATE: "begun"}), pick=pick)
         for node, pick in zip(nodes, picks, strict=True)

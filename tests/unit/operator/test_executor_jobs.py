@@ -1,4 +1,4 @@
-"""What the executor does with Jobs and ConfigMaps: races, refusals, deletions; against a fake API server and real
+"""What the executor does with Jobs and ConfigMaps: races, refusals, deletions; with the embedded server and real
 stores.
 """
 
@@ -32,7 +32,7 @@ from nodewright.operator.caches import api_resources
 from nodewright.operator.reporting.logs import CONTEXT
 from nodewright.operator.writes.unproven_failures import KEPT_SECONDS
 from tests.unit.operator.benchtop import NODE_EVENT, STATE, Bench, apply, create, job_body, started
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 EVENT = Event(EventType.NORMAL, "Apply", "apply", "done")

@@ -1,4 +1,4 @@
-"""What the executor does with the writes of nodes: races, refusals, conditions; against a fake API server and real
+"""What the executor does with the writes of nodes: races, refusals, conditions; with the embedded server and real
 stores.
 """
 
@@ -21,7 +21,7 @@ from nodewright.model.plan import Plan
 from nodewright.model.write_key import node_key
 from nodewright.operator.caches import api_resources
 from tests.unit.operator.benchtop import PICK, STATE, Bench, apply, create, started
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 
@@ -323,7 +323,7 @@ async def test_after_a_request_that_hung_the_drain_is_planned_again_before_the_n
     node = bench.add_node(spec={"unschedulable": True})
     bodies = [{"metadata": {"name": name, "namespace": "work", "uid": name}} for name in ("web-0", "web-1")]
     for body in bodies:
-        bench.api.put(api_resources.POD, body)
+        bench.api.put(api_resources.POD, {**body, "spec": {}})
     evictions = tuple(
         PodEviction(msgspec.convert(body, WorkloadPod), delete=True, grace_seconds=None) for body in bodies
     )

@@ -22,7 +22,7 @@ from nodewright.operator.caches.budget_watches import LIST_SECONDS
 from nodewright.operator.caches.informers import empty_stores
 from nodewright.operator.caches.pod_watches import PodWatches
 from nodewright.operator.caches.reboots import IN_DOUBT_SECONDS, Reboots
-from tests.unit.runtime.model_server import LoopClock
+from tests.unit.runtime.widget_server import LoopClock
 
 pytestmark = pytest.mark.looptime
 SYSTEM, NODES = "kube-system", ("n1", "n2")

@@ -11,7 +11,7 @@ from controller_runtime.transport import Forbidden, TransportError
 from nodewright.model.objects import Job
 from nodewright.operator.writes.job_retention import AT_ONCE, PAUSE_SECONDS, REFUSED_SECONDS, JobRetention
 from tests.unit.operator.benchtop import Bench
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 
@@ -30,7 +30,7 @@ async def test_what_is_beyond_the_bound_goes_as_it_was_seen(bench: Bench) -> Non
     ((verb, where, preconditions),) = bench.api.writes()
     assert (verb, where) == ("delete", "jobs/a")
     assert preconditions["uid"] == "uid-a"
-    assert preconditions["resourceVersion"]
+    assert preconditions["resource_version"]
     assert sorted(bench.stores.jobs.keys()) == ["nodewright/b", "nodewright/c"]
     await retention.sweep()
     assert len(bench.api.writes()) == 1

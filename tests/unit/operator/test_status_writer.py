@@ -21,7 +21,7 @@ from nodewright.operator.writes.status_writer import (
     SHOWN_SECONDS,
 )
 from tests.unit.operator.benchtop import STATE, Bench, create, make_bench, started
-from tests.unit.operator.fake_api import refusal
+from tests.unit.operator.recording_client import refusal
 
 pytestmark = pytest.mark.looptime
 
@@ -273,7 +273,7 @@ async def seconds_until_the_job(bench: Bench, draft: Draft, node: str = "n1") ->
         await anyio.sleep(0.01)
         assert STATE in bench.node(node)["metadata"]["annotations"], "the pick does not wait"
         with anyio.fail_after(5):
-            while ("jobs", node) not in bench.api.objects:  # noqa: ASYNC110 - the fake tells nobody
+            while ("jobs", node) not in bench.api.objects:  # noqa: ASYNC110 - the client tells nobody
                 await anyio.sleep(0.01)
         return anyio.current_time() - began
     raise AssertionError

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from controller_runtime.transport import AlreadyExists, Conflict, NotFound, Resource
-from tests.unit.runtime.model_server import Line
+from tests.unit.runtime.widget_server import Line
 
 
 class LoopClock:

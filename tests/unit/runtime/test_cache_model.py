@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from controller_runtime.cache import Change, Informer
 from controller_runtime.transport import TransportError
-from tests.unit.runtime.model_server import AHEAD, EXPIRED, WIDGETS, LoopClock, ModelServer, Widget, status
+from tests.unit.runtime.widget_server import AHEAD, EXPIRED, WIDGETS, LoopClock, Widget, WidgetServer, status
 
 NAMES = st.sampled_from("abcd")
 STEPS = st.one_of(
@@ -73,7 +73,7 @@ class Checked:
 
 
 def perform(
-    server: ModelServer, informer: Informer[Widget], answers: list[dict[str, Any]], step: tuple[Any, ...]
+    server: WidgetServer, informer: Informer[Widget], answers: list[dict[str, Any]], step: tuple[Any, ...]
 ) -> None:
     match step:
         case ("put", name, color):
@@ -113,7 +113,7 @@ def wire(item: dict[str, Any]) -> bytes:
 
 
 async def live(steps: list[tuple[Any, ...]], *, streaming: bool) -> None:
-    server = ModelServer(page_size=2)
+    server = WidgetServer(page_size=2)
     server.put("a", color="red")
     informer = Informer(server, WIDGETS, Widget, clock=LoopClock(), streaming=streaming)
     informer.store.add_index("color", lambda item: [item.color])

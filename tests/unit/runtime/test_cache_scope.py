@@ -5,7 +5,7 @@ import pytest
 
 from controller_runtime.cache import ObjectMeta, Store
 from controller_runtime.cache.scope import scope
-from tests.unit.runtime.model_server import Widget
+from tests.unit.runtime.widget_server import Widget
 
 
 @pytest.mark.parametrize(

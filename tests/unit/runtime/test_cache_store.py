@@ -9,7 +9,7 @@ import pytest
 
 from controller_runtime.cache import Change, ObjectMeta, OwnerReference, Store
 from controller_runtime.cache.tombstones import LIFETIME_SECONDS
-from tests.unit.runtime.model_server import ManualClock, Widget
+from tests.unit.runtime.widget_server import ManualClock, Widget
 
 
 def widget(name: str, version: int, *, uid: str = "u", color: str = "", **metadata: Any) -> Widget:

@@ -15,7 +15,7 @@ from controller_runtime.election.lease import Timing
 from controller_runtime.micro_time import micro_time
 from controller_runtime.transport import TransportError
 from tests.unit.runtime.leases import LeaseServer, LoopClock, hang
-from tests.unit.runtime.model_server import Line
+from tests.unit.runtime.widget_server import Line
 
 pytestmark = pytest.mark.looptime
 
@@ -133,7 +133,7 @@ async def test_a_lease_that_is_released_is_taken_as_soon_as_the_watch_tells() ->
     """CON-26: who watches need not ask every 2 s, and a request under way misses nothing."""
     server = LeaseServer()
     server.set(holderIdentity="other", leaseDurationSeconds=15)
-    server.watch = Line(0)
+    server.watch = Line()
     task = asyncio.create_task(Candidate(server).campaign.acquire())
     await asyncio.sleep(2.5)
 

@@ -39,7 +39,7 @@ from controller_runtime.transport import (
     Unauthorized,
 )
 from controller_runtime.transport.sessions import open_session
-from tests.unit.runtime.model_server import ManualClock
+from tests.unit.runtime.widget_server import ManualClock
 from tests.unit.runtime.wire_server import Answer, WireServer, refusing, serving
 
 JOBS = Resource("batch", "v1", "jobs", "Job", namespaced=True)

@@ -8,7 +8,7 @@ import pytest
 
 from controller_runtime.transport import ClientConfig, ConfigError, Credential
 from controller_runtime.transport.config import Credentials
-from tests.unit.runtime.model_server import ManualClock
+from tests.unit.runtime.widget_server import ManualClock
 
 SERVER = "https://example.invalid"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from controller_runtime.transport import Client, ClientConfig, ConfigError, Resource, TransportError
-from tests.unit.runtime.model_server import ManualClock
+from tests.unit.runtime.widget_server import ManualClock
 from tests.unit.runtime.wire_server import make_authority, make_leaf, serving
 
 NODES = Resource("", "v1", "nodes", "Node", namespaced=False)

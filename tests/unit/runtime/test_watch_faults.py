@@ -10,23 +10,23 @@ import pytest
 
 from controller_runtime.cache import Informer
 from controller_runtime.transport import TransportError
-from tests.unit.runtime.model_server import (
+from tests.unit.runtime.watching import Seen, same, settle, watching
+from tests.unit.runtime.widget_server import (
     WIDGETS,
     Line,
     LoopClock,
-    ModelServer,
     Widget,
+    WidgetServer,
     refusal,
     status,
 )
-from tests.unit.runtime.watching import Seen, same, settle, watching
 
 pytestmark = pytest.mark.looptime
 
 
 async def test_watches_that_end_at_once_are_not_reopened_in_a_hot_loop() -> None:
     """Trap 15: fewer than five opens in the first five seconds."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.on_watch.extend([lambda line: line.end()] * 100)
     async with watching(server, synced=False):
@@ -35,7 +35,7 @@ async def test_watches_that_end_at_once_are_not_reopened_in_a_hot_loop() -> None
 
 
 async def test_even_one_event_before_each_end_makes_no_hot_loop() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     item = server.put("a")
 
     def one_event(line: Line) -> None:
@@ -55,7 +55,7 @@ async def test_watches_that_deliver_changes_until_they_are_cut_are_resumed_witho
     lasts: float, broken: bool
 ) -> None:
     """Trap 15: a busy API server closes watches that fall behind, and a proxy may reset each after a minute."""
-    server = ModelServer()
+    server = WidgetServer()
     async with watching(server) as informer:
         server.put("a")
         for size in range(20):
@@ -70,7 +70,7 @@ async def test_watches_that_deliver_changes_until_they_are_cut_are_resumed_witho
 @pytest.mark.parametrize(("kind", "most"), [("MODIFIED", 100), ("BOOKMARK", 7)])
 async def test_a_new_version_before_each_end_makes_no_hot_loop(kind: str, most: int) -> None:
     """Trap 15: at most ten watches a second, and bookmarks alone do not end the backoff."""
-    server = ModelServer()
+    server = WidgetServer()
 
     def one_event(line: Line) -> None:
         line.send({"type": kind, "object": server.put("a")})
@@ -84,7 +84,7 @@ async def test_a_new_version_before_each_end_makes_no_hot_loop(kind: str, most: 
 
 
 async def test_the_backoff_grows_to_thirty_seconds_and_forgets_after_two_healthy_minutes() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server):
         server.on_watch.extend([status(429)] * 20)
@@ -111,7 +111,7 @@ async def test_the_end_of_a_long_outage_is_no_reason_to_wait_as_long_again(first
     """LIF-2: a server that comes back has forgotten the version, and initializes; each of these was waited out for half
     a minute.
     """
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.extend([*[TransportError("refused", sent=False)] * 8, *first_answers])
@@ -128,7 +128,7 @@ async def test_a_server_that_has_not_read_its_roles_yet_is_asked_again_after_a_s
     """LIF-2: an API server that was restarted refuses everybody at first; rollouts stood still for ten seconds each
     time.
     """
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.append(status(403, "Forbidden", 'RBAC: clusterrole.rbac.authorization.k8s.io "x" not found'))
@@ -142,7 +142,7 @@ async def test_a_missing_resource_is_asked_for_every_ten_seconds_in_the_end_with
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     """Trap 48: the CRD, or the permission, comes half a minute later."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.on_watch.extend(
         [status(404, "NotFound", "no such resource")] * 3 + [status(403, "Forbidden", "may not")] * 3
@@ -157,7 +157,7 @@ async def test_a_missing_resource_is_asked_for_every_ten_seconds_in_the_end_with
 
 
 async def test_a_fresh_resource_whose_storage_initializes_is_waited_for() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.on_watch.extend([status(429, "TooManyRequests", "storage is (re)initializing")] * 2)
     async with watching(server) as informer:
@@ -167,7 +167,7 @@ async def test_a_fresh_resource_whose_storage_initializes_is_waited_for() -> Non
 
 async def test_one_unreadable_object_harms_no_other() -> None:
     """Trap 50: in the list and in the watch; its key is quarantined, counted, and still deleted when it goes."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.put("bad", color={"not": "a text"})
     server.put("c")
@@ -190,7 +190,7 @@ async def test_one_unreadable_object_harms_no_other() -> None:
 
 async def test_an_object_that_became_unreadable_is_not_deleted_by_a_relist() -> None:
     """Trap 50: its last readable version stays; deleting it would be a lie."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a", color="red")
     async with watching(server) as informer:
         seen = Seen(informer)
@@ -207,7 +207,7 @@ async def test_an_object_that_became_unreadable_is_not_deleted_by_a_relist() -> 
 
 async def test_an_object_without_readable_metadata_is_left_out_and_counted() -> None:
     """Trap 50."""
-    server = ModelServer()
+    server = WidgetServer()
     async with watching(server) as informer:
         server.lines[-1].send(
             {"type": "ADDED", "object": {"metadata": "none"}}, {"type": "ADDED", "object": {"no": "metadata"}}
@@ -221,7 +221,7 @@ async def test_an_object_without_readable_metadata_is_left_out_and_counted() -> 
 
 async def test_a_pause_lasts_at_least_as_long_as_the_server_asks() -> None:
     """Trap 34, for watches: in a refusal and in an ERROR event."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server):
         busy = status(429, "TooManyRequests")
@@ -240,7 +240,7 @@ async def test_a_pause_lasts_at_least_as_long_as_the_server_asks() -> None:
 
 
 async def test_no_server_makes_us_blind_for_more_than_a_minute() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server):
         busy = status(429, "TooManyRequests")
@@ -256,7 +256,7 @@ async def test_an_error_event_about_permission_costs_a_pause_and_no_list() -> No
     """Not trap 48: the resource was there a moment ago, and whoever was allowed to open the stream is told why it
     ends.
     """
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server):
         server.lines[-1].send({"type": "ERROR", "object": status(403, "Forbidden")})
@@ -265,7 +265,7 @@ async def test_an_error_event_about_permission_costs_a_pause_and_no_list() -> No
 
 
 async def test_a_line_that_is_no_event_costs_a_pause_and_no_object() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.lines[-1].chunks.append(b"<html>proxy</html>\n")
@@ -278,7 +278,7 @@ async def test_a_line_that_is_no_event_costs_a_pause_and_no_object() -> None:
 
 async def test_whatever_kills_the_watch_it_starts_again_from_a_full_list(caplog: pytest.LogCaptureFixture) -> None:
     """B149: an unexpected exception makes no zombie."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.append(ZeroDivisionError("a defect"))
@@ -293,7 +293,7 @@ async def test_whatever_kills_the_watch_it_starts_again_from_a_full_list(caplog:
 
 async def test_connections_reset_while_opening_do_not_end_the_watch() -> None:
     """B149: three resets, then it is accepted."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.extend([TransportError("reset", sent=None)] * 3)
@@ -305,7 +305,7 @@ async def test_connections_reset_while_opening_do_not_end_the_watch() -> None:
 
 async def test_progress_is_told_by_events_and_bookmarks_only() -> None:
     """B149: what a liveness probe looks at."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         loop = asyncio.get_running_loop()
@@ -323,7 +323,7 @@ async def test_progress_is_told_by_events_and_bookmarks_only() -> None:
 
 async def test_a_long_burst_gives_other_tasks_their_turn() -> None:
     """Section 4: decoding does not starve renewals."""
-    server = ModelServer()
+    server = WidgetServer()
     async with watching(server) as informer:
         item = json.dumps({"type": "ADDED", "object": {"metadata": {"name": "x", "uid": "u", "resourceVersion": "99"}}})
         clock = informer._clock
@@ -347,7 +347,7 @@ async def test_a_long_burst_gives_other_tasks_their_turn() -> None:
 
 async def test_waiting_for_the_first_picture_waits_for_the_handlers_too() -> None:
     """Trap 47."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     informer = Informer(server, WIDGETS, Widget, clock=LoopClock())
     seen = Seen(informer)
@@ -361,14 +361,15 @@ async def test_waiting_for_the_first_picture_waits_for_the_handlers_too() -> Non
 
 async def test_what_changes_during_a_streaming_list_counts_as_it_ends() -> None:
     """Trap 9: an object that comes, changes or goes before the end mark."""
-    server = ModelServer()
+    server = WidgetServer()
     a, b = server.put("a", color="red"), server.put("b")
     newer = server.put("a", color="blue")
     server.remove("b")
+    end = {"resourceVersion": str(server.version), "annotations": {"k8s.io/initial-events-end": "true"}}
 
     def mixed(line: Line) -> None:
         line.send({"type": "ADDED", "object": a}, {"type": "ADDED", "object": b}, {"type": "MODIFIED", "object": newer})
-        line.send({"type": "DELETED", "object": b}, server._bookmark(end=True))
+        line.send({"type": "DELETED", "object": b}, {"type": "BOOKMARK", "object": {"metadata": end}})
 
     server.on_watch.append(mixed)
     async with watching(server) as informer:
@@ -377,14 +378,14 @@ async def test_what_changes_during_a_streaming_list_counts_as_it_ends() -> None:
 
 @pytest.mark.parametrize("streaming", [True, False])
 async def test_selectors_are_sent_with_every_request(*, streaming: bool) -> None:
-    server = ModelServer()
+    server = WidgetServer()
     informer = Informer(
         server,
         WIDGETS,
         Widget,
         namespace="n",
         label_selector="a=b",
-        field_selector="spec.x=y",
+        field_selector="metadata.name=y",
         clock=LoopClock(),
         streaming=streaming,
     )
@@ -396,13 +397,13 @@ async def test_selectors_are_sent_with_every_request(*, streaming: bool) -> None
         await task
     assert len(server.requests) == (1 if streaming else 2)
     for asked in server.requests:
-        assert (asked["labelSelector"], asked["fieldSelector"]) == ("a=b", "spec.x=y")
+        assert (asked["labelSelector"], asked["fieldSelector"]) == ("a=b", "metadata.name=y")
         assert asked["path"] == "/apis/example.com/v1/namespaces/n/widgets"
 
 
 async def test_a_page_that_is_no_list_is_a_fault_and_no_picture() -> None:
     """Trap 8."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.on_list.append(lambda: b"<html>proxy</html>")
     async with watching(server, streaming=False) as informer:
@@ -412,7 +413,7 @@ async def test_a_page_that_is_no_list_is_a_fault_and_no_picture() -> None:
 
 
 async def test_cancelling_closes_the_stream() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     async with watching(server):
         pass
     assert all(line.closed for line in server.lines)
@@ -423,7 +424,7 @@ async def test_cancelling_closes_the_stream() -> None:
 async def test_cancelled_at_any_moment_it_ends_and_leaves_nothing_open(*, streaming: bool) -> None:
     """Section 4: each await is a place to be cancelled; none swallows it, none leaks a stream or a task."""
     for moment in range(60):
-        server = ModelServer(page_size=1)
+        server = WidgetServer(page_size=1)
         server.streaming = moment % 2 == 0
         for name in "abc":
             server.put(name)

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from controller_runtime.cache import ObjectMeta
 from controller_runtime.cache.decoding import ObjectDecoder, Undecodable
 from controller_runtime.watch import nesting
-from tests.unit.runtime.model_server import ModelServer
 from tests.unit.runtime.watching import Seen, settle, watching
+from tests.unit.runtime.widget_server import WidgetServer
 
 json_values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(),
@@ -80,7 +80,7 @@ def test_an_object_nested_too_deep_elsewhere_is_set_aside_with_its_name(member: 
         decoder.decode(raw)
 
 
-class DeepServer(ModelServer):
+class DeepServer(WidgetServer):
     """Puts 20,000 levels in the place of `DEEP`, on the wire: more than the decoder of any Python goes."""
 
     async def list(self, *args: Any, **kwargs: Any) -> bytes:

@@ -1,4 +1,4 @@
-"""Lists and watches against a model server, in virtual time: what is asked, and what becomes of the picture."""
+"""Lists and watches against the embedded server, in virtual time: what is asked, and what becomes of the picture."""
 
 import asyncio
 from typing import Any
@@ -6,20 +6,20 @@ from typing import Any
 import pytest
 
 from controller_runtime.transport import TransportError
-from tests.unit.runtime.model_server import (
+from tests.unit.runtime.watching import Seen, same, settle, watching
+from tests.unit.runtime.widget_server import (
     AHEAD,
     EXPIRED,
     Line,
-    ModelServer,
+    WidgetServer,
     status,
 )
-from tests.unit.runtime.watching import Seen, same, settle, watching
 
 pytestmark = pytest.mark.looptime
 
 
 async def test_a_streaming_list_brings_the_picture_and_the_same_stream_brings_the_changes() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a", color="red")
     async with watching(server) as informer:
         seen = Seen(informer)
@@ -38,7 +38,7 @@ async def test_a_streaming_list_brings_the_picture_and_the_same_stream_brings_th
 
 async def test_an_error_event_is_never_stored_and_costs_a_pause() -> None:
     """Trap 1."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         seen = Seen(informer)
@@ -59,7 +59,7 @@ async def test_an_error_event_is_never_stored_and_costs_a_pause() -> None:
 @pytest.mark.parametrize("form", ["http", "event"])
 async def test_both_forms_of_410_make_exactly_one_relist(form: str) -> None:
     """Trap 2, trap 3, OBS-2: and no watch is opened twice at the stale version."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         await settle()
@@ -82,7 +82,7 @@ async def test_both_forms_of_410_make_exactly_one_relist(form: str) -> None:
 
 async def test_a_relist_that_is_refused_as_too_old_asks_for_the_newest() -> None:
     """Trap 3."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.extend([EXPIRED, EXPIRED])
@@ -94,13 +94,13 @@ async def test_a_relist_that_is_refused_as_too_old_asks_for_the_newest() -> None
 
 async def test_bookmarks_alone_move_the_version_from_which_the_watch_goes_on() -> None:
     """Trap 4: half an hour of bookmarks, then a cut."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         seen = Seen(informer)
         for _ in range(30):
             await asyncio.sleep(60)
-            server.version += 7
+            server.change_another_kind()
             server.bookmark()
         await settle()
         server.cut(broken=False)
@@ -113,7 +113,7 @@ async def test_bookmarks_alone_move_the_version_from_which_the_watch_goes_on() -
 @pytest.mark.parametrize("streaming", [True, False])
 async def test_a_relist_emits_a_delete_for_what_vanished(*, streaming: bool) -> None:
     """Trap 5: once, with the last state known."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.put("b", color="blue")
     async with watching(server, streaming=streaming) as informer:
@@ -131,7 +131,7 @@ async def test_a_relist_emits_a_delete_for_what_vanished(*, streaming: bool) -> 
 
 async def test_another_object_of_the_same_name_is_a_delete_and_an_add() -> None:
     """Trap 6: the UID changed during the gap."""
-    server = ModelServer()
+    server = WidgetServer()
     first = server.put("a", color="red")
     async with watching(server) as informer:
         seen = Seen(informer)
@@ -150,7 +150,7 @@ async def test_another_object_of_the_same_name_is_a_delete_and_an_add() -> None:
 
 async def test_readers_keep_the_old_picture_during_a_slow_relist() -> None:
     """Trap 7: the new one comes in one step."""
-    server = ModelServer(page_size=1)
+    server = WidgetServer(page_size=1)
     for name in "abc":
         server.put(name)
     async with watching(server, streaming=False) as informer:
@@ -170,7 +170,7 @@ async def test_readers_keep_the_old_picture_during_a_slow_relist() -> None:
 
 async def test_a_page_that_fails_discards_the_pages_before_it() -> None:
     """Trap 8: 410 on page two; not synced on half a list, no deletes."""
-    server = ModelServer(page_size=1)
+    server = WidgetServer(page_size=1)
     server.put("a")
     server.put("b")
     server.on_list.extend([lambda: None, EXPIRED])
@@ -188,7 +188,7 @@ async def test_a_page_that_fails_discards_the_pages_before_it() -> None:
 
 async def test_a_streaming_list_that_dies_before_its_end_mark_starts_from_scratch() -> None:
     """Traps 9, 10: killed after the third ADDED; the versions seen so far are no place to go on from."""
-    server = ModelServer()
+    server = WidgetServer()
     for name in "abcd":
         server.put(name)
 
@@ -209,7 +209,7 @@ async def test_a_streaming_list_that_dies_before_its_end_mark_starts_from_scratc
 
 async def test_a_relist_asks_for_nothing_older_than_what_is_known() -> None:
     """Trap 11: never version 0, always NotOlderThan."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server, streaming=False) as informer:
         await settle()
@@ -225,7 +225,7 @@ async def test_a_relist_asks_for_nothing_older_than_what_is_known() -> None:
 
 async def test_a_server_that_is_behind_is_asked_without_a_version() -> None:
     """Trap 12."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         server.on_watch.append(AHEAD)
@@ -238,7 +238,7 @@ async def test_a_server_that_is_behind_is_asked_without_a_version() -> None:
 @pytest.mark.parametrize("answer", [status(429, "TooManyRequests"), TransportError("refused", sent=False)])
 async def test_a_busy_or_absent_server_is_never_asked_for_a_list(answer: Any) -> None:
     """Trap 13: three times busy, and the watch goes on at the same version."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         await settle()
@@ -252,7 +252,7 @@ async def test_a_busy_or_absent_server_is_never_asked_for_a_list(answer: Any) ->
 
 async def test_a_silent_watch_is_given_up_after_the_servers_timeout_and_a_margin() -> None:
     """Trap 14: half-open, and of a server that sends no bookmarks; the watch goes on at the same version."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server, streaming=False) as informer:
         before = len(server.requests)
@@ -267,7 +267,7 @@ async def test_a_silent_watch_is_given_up_after_the_servers_timeout_and_a_margin
 
 async def test_a_watch_from_which_no_bookmark_comes_any_more_is_dead_after_two_minutes() -> None:
     """LIF-2a: a load balancer forgot the connection, and TCP still answers; the watch goes on at its version."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     async with watching(server) as informer:
         for _ in range(2):
@@ -284,13 +284,13 @@ async def test_a_watch_that_tells_nothing_since_it_was_opened_again_gives_way_to
     """LIF-2a: a server restored from a backup is silent until it has come up to the version asked
     for, which took days.
     """
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
-    backup = dict(server.objects)
     server.put("b")
     server.put("b", color="red")
     async with watching(server) as informer:
-        server.restore(backup)
+        server.restore_empty()
+        server.put("a")
         await asyncio.sleep(10)
         server.put("c")
         for _ in range(2):
@@ -307,7 +307,7 @@ async def test_a_watch_that_tells_nothing_since_it_was_opened_again_gives_way_to
 
 async def test_a_streaming_list_that_stalls_gives_way_to_pages() -> None:
     """A server that knows nothing of streaming lists ignores the wish and sends no end mark."""
-    server = ModelServer()
+    server = WidgetServer()
     server.put("a")
     server.on_watch.append(lambda line: None)
     async with watching(server) as informer:
@@ -317,7 +317,7 @@ async def test_a_streaming_list_that_stalls_gives_way_to_pages() -> None:
 
 
 async def test_a_server_that_refuses_streaming_lists_is_paged_at_once() -> None:
-    server = ModelServer()
+    server = WidgetServer()
     server.streaming = False
     server.put("a")
     async with watching(server) as informer:

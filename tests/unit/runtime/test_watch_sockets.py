@@ -16,7 +16,7 @@ from aiohttp import web
 from controller_runtime.cache import Informer
 from controller_runtime.transport import Client, ClientConfig, TransportError, Unauthorized, exchange, sessions
 from controller_runtime.watch import reflector
-from tests.unit.runtime.model_server import WIDGETS, Widget
+from tests.unit.runtime.widget_server import WIDGETS, Widget
 from tests.unit.runtime.wire_server import Answer, WireServer, refusing, serving
 
 

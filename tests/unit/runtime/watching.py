@@ -1,4 +1,4 @@
-"""An informer at work on a model server, and what its store tells, in words."""
+"""An informer at work on the embedded server, and what its store tells, in words."""
 
 import asyncio
 import random
@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from controller_runtime.cache import Change, Informer
-from tests.unit.runtime.model_server import (
+from tests.unit.runtime.widget_server import (
     WIDGETS,
     LoopClock,
-    ModelServer,
     Widget,
+    WidgetServer,
 )
 
 
@@ -32,7 +32,7 @@ class Seen:
 
 @asynccontextmanager
 async def watching(
-    server: ModelServer, *, streaming: bool = True, synced: bool = True
+    server: WidgetServer, *, streaming: bool = True, synced: bool = True
 ) -> AsyncIterator[Informer[Widget]]:
     # How long a watch lasts is drawn: with the same numbers each time, a test that passes once passes always.
     informer = Informer(server, WIDGETS, Widget, clock=LoopClock(), streaming=streaming, rng=random.Random(1))
@@ -48,7 +48,7 @@ async def watching(
             await task
 
 
-def same(informer: Informer[Widget], server: ModelServer) -> bool:
+def same(informer: Informer[Widget], server: WidgetServer) -> bool:
     return {key: item.color for key, item in zip(informer.store.keys(), informer.store.values(), strict=True)} == {
         key: item.get("color", "") for key, item in server.objects.items()
     }

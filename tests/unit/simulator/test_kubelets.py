@@ -12,7 +12,7 @@ import pytest
 from controller_runtime.testing.kubelets import Kubelets
 from controller_runtime.testing.ledger import Event
 from controller_runtime.testing.rules import parse_rule
-from tests.unit.runtime.model_server import LoopClock
+from tests.unit.runtime.widget_server import LoopClock
 from tests.unit.simulator.unreliable_client import UnreliableClient
 
 pytestmark = pytest.mark.looptime

@@ -6,7 +6,7 @@ from typing import Any
 
 from controller_runtime.testing.api_server import ApiRequest, ApiServer, EmbeddedClient
 from controller_runtime.transport import InternalError, TransportError
-from tests.unit.runtime.model_server import LoopClock
+from tests.unit.runtime.widget_server import LoopClock
 
 
 class UnreliableClient(EmbeddedClient):

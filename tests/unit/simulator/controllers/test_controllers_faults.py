@@ -22,7 +22,7 @@ from controller_runtime.testing.controllers.views import JOB, POD, Pod, controll
 from controller_runtime.testing.kubelets import Kubelets, Timing
 from controller_runtime.testing.rules import parse_rule
 from controller_runtime.transport import Resource
-from tests.unit.runtime.model_server import LoopClock
+from tests.unit.runtime.widget_server import LoopClock
 
 pytestmark = pytest.mark.looptime(resolution=2**-20)
 """Times that binary floats hold exactly: `now + 60` is then met when 60 s are over, and not a last bit earlier."""
