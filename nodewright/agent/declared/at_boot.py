@@ -6,6 +6,7 @@ write, so the result must pass the checks of any other edit first (CFG-3).
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from collections.abc import Mapping, Sequence
@@ -24,6 +25,8 @@ from nodewright.agent.formats import data, documents
 from nodewright.agent.host import Host
 from nodewright.agent.output import Output
 
+_Keys = Sequence[Mapping[str, Any]]
+
 
 def main(keys_path: str, root: str = "/") -> int:
     """Set the keys that `boot_keys` has stored in that file, and return the exit code."""
@@ -31,26 +34,38 @@ def main(keys_path: str, root: str = "/") -> int:
     machine = Machine(host, Ledger(host, None), Output(), live=True)
     listed = machine.text(keys_path)
     target, keys = (json.loads(listed)[each] for each in ("file", "keys"))
-    try:
-        draft = _draft(machine, target, keys) if _is_from_this_boot(machine, target) else None
-        if draft is not None and machine.text(keys_path) == listed:  # a revert may have begun meanwhile
-            entries.write(machine, target, draft)
-            machine.output.say(f"{keys_path} sets the keys of NodeWright in {target} again")
-    except (AgentError, OSError) as error:
-        machine.output.warn(f"{target} stays without the keys of NodeWright: {error}")
-        for state in {each for key in keys for each in key["states"]}:
-            entries.write(machine, state, Entry())  # the kubelet would not start with the state of another policy
-        return 1
-    return 0
+    if not _is_from_this_boot(machine, target):
+        return 0
+    draft, accepted = _best_draft(machine, target, keys)
+    if draft is not None and machine.text(keys_path) == listed:  # a revert may have begun meanwhile
+        entries.write(machine, target, draft)
+        machine.output.say(f"{keys_path} sets the keys of NodeWright in {target} again")
+    for state in {each for key in keys if key not in accepted for each in key["states"]}:
+        entries.write(machine, state, Entry())  # the kubelet would not start with the state of other values
+    return int(accepted != keys)
+
+
+def _best_draft(machine: Machine, target: str, keys: _Keys) -> tuple[Entry | None, _Keys]:
+    """Return the file with all keys, or else with those of each package that it can take, and these keys."""
+    with contextlib.suppress(AgentError):
+        return _draft(machine, target, keys), keys
+    draft, owners = None, set[str]()
+    for owner in sorted({each for key in keys for each in key["owners"]}):
+        try:
+            draft = _draft(machine, target, [key for key in keys if {owner, *owners} & set(key["owners"])])
+            owners.add(owner)
+        except AgentError as error:
+            machine.output.warn(f"{target} stays without the keys of {owner}: {error}")
+    return draft, [key for key in keys if owners & set(key["owners"])]
 
 
 def _is_from_this_boot(machine: Machine, target: str) -> bool:
     """Whether the file was written since the boot. An earlier edit may be a person's repair, and stays."""
     booted = time.time() - float(machine.text("/proc/uptime").split()[0])
-    return machine.path(target).stat().st_mtime >= booted
+    return machine.path(target).is_file() and machine.path(target).stat().st_mtime >= booted
 
 
-def _draft(machine: Machine, target: str, keys: Sequence[Mapping[str, Any]]) -> Entry | None:
+def _draft(machine: Machine, target: str, keys: _Keys) -> Entry | None:
     """Return the checked file with the keys, or None if it has them already."""
     entry = entries.read(machine, target)
     content = entry.content or b""

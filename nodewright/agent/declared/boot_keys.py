@@ -15,12 +15,11 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
-from nodewright.agent.declared import entries
+from nodewright.agent.declared import entries, rewrites
 from nodewright.agent.declared.config_files import Key
 from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.item import Item
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.rewrites import Copies
 from nodewright.agent.errors import AgentError
 from nodewright.agent.formats import data, documents
 
@@ -31,7 +30,7 @@ _MAIN: Final = "import sys\nfrom nodewright.agent.declared.at_boot import main\n
 @contextlib.contextmanager
 def updated(machine: Machine, items: Iterable[Item]) -> Iterator[None]:
     """Store the keys of the items' files after a run. A run that fails may also have changed a file."""
-    keys = {item.key for item in items if isinstance(item, Copies)}
+    keys = {item.key for item in items if isinstance(item, rewrites.Copies)}
     try:
         yield
     except AgentError:
@@ -45,29 +44,34 @@ def _store(machine: Machine, keys: Iterable[str]) -> None:
     if not (machine.live and machine.has("python3")):
         return
     for copies in (machine.ledger.records[key].item for key in keys if key in machine.ledger.records):
-        assert isinstance(copies, Copies)
-        if not machine.path(copies.paths[1]).exists():  # the agent has never had to write the file
-            continue
-        listed = json.dumps({"file": copies.target, "keys": list(_keys_in_force(machine, copies.target))})
-        if machine.text(copies.keys_path) != listed or not machine.path(copies.program_path).exists():
+        assert isinstance(copies, rewrites.Copies)
+        accepted = list(_accepted(machine, copies))
+        if accepted and not machine.path(copies.paths[1]).exists():  # already right, but perhaps not by the platform
+            current = entries.read(machine, copies.target)
+            rewrites.before_write(machine, copies.target, current, current)
+        listed = json.dumps({"file": copies.target, "keys": accepted})
+        if machine.path(copies.paths[1]).exists() and machine.text(copies.keys_path) != listed:
             for path, content in ((copies.program_path, _program()), (copies.keys_path, listed.encode())):
                 if entries.read(machine, path).content != content:
                     entries.write(machine, path, Entry(content, mode=0o600))
 
 
-def _keys_in_force(machine: Machine, target: str) -> Iterator[dict[str, Any]]:
-    """Yield the keys that the file has as declared. The ledger also has those of an edit that was rejected."""
-    content = entries.read(machine, target).content or b""
-    keys = [each.item for each in machine.ledger.records.values() if isinstance(each.item, Key)]
-    for key in sorted((each for each in keys if each.target == target), key=lambda each: each.names):
+def _accepted(machine: Machine, copies: rewrites.Copies) -> Iterator[dict[str, Any]]:
+    """Yield the keys that the file has or once had as declared. The ledger also has those of a rejected edit."""
+    content, earlier = entries.read(machine, copies.target).content or b"", []
+    with contextlib.suppress(ValueError):
+        earlier = json.loads(machine.text(copies.keys_path))["keys"]
+    for _, record in sorted(machine.ledger.records.items(), key=lambda each: getattr(each[1].item, "names", [])):
+        if not isinstance(key := record.item, Key) or key.target != copies.target:
+            continue
         with contextlib.suppress(documents.UnreadableError):
-            format_ = key.format_of(content)
-            if key.is_right(data.get(documents.load(content, format_), key.names)):
-                yield {
-                    "names": key.names,
-                    "value": data.stored(key.wanted),
+            format_, wanted = key.format_of(content), {"names": key.names, "value": data.stored(key.wanted)}
+            is_known = any(wanted.items() <= each.items() for each in earlier)
+            if is_known or key.is_right(data.get(documents.load(content, format_), key.names)):
+                yield wanted | {
                     "anyMap": key.is_right({}),
                     "format": format_,
+                    "owners": sorted(record.owners),
                     "validate": key.validator,
                     "states": key.states,
                 }

@@ -120,10 +120,27 @@ class Field(Key):
     def apply(self, machine: Machine, record: Record) -> None:
         super().apply(machine, record)
         self._drop_states(machine)
+        self._guard_state(machine, is_declared=True)
 
     def restore(self, machine: Machine, record: Record) -> None:
         self._drop_states(machine)
         super().restore(machine, record)
+        self._guard_state(machine, is_declared=False)
+
+    def _guard_state(self, machine: Machine, *, is_declared: bool) -> None:
+        """Have the unit drop a state of another policy at each start. Others, such as kubeadm, may replace the file."""
+        if self.target.endswith(kubelet_setup.DROP_IN) or not rewrites.is_plain(self.target, self.root, self.unit):
+            return
+        for name in (name for name, fields in _STATES.items() if self.names == [fields[0]]):
+            path = f"/etc/systemd/system/{self.unit}.d/zz-nodewright-policy-{name.partition('_')[0]}.conf"
+            state = f"{self.root}/{name}"
+            step = (
+                f'grep -qsi "policyName.: *.static" {state}; found=$$?; '
+                f'grep -qsiE "^[^#]*{self.names[0]}.?: *.?static" {self.target}; [ $$? = $$found ] || rm -f {state}'
+            )
+            content = f"{HEADER}[Service]\nExecStartPre=-/bin/sh -c '{step}'\n".encode()
+            if machine.text(path).encode() != content * is_declared:
+                entries.write(machine, path, Entry(content, mode=0o644) if is_declared else Entry())
 
     def _drop_states(self, machine: Machine) -> None:
         for name, fields in _STATES.items():

@@ -1,5 +1,6 @@
 """A boot writes a version of the file that the agent has not seen: it is new, or another tool had edited it first."""
 
+import itertools
 import json
 import os
 import tomllib
@@ -118,3 +119,38 @@ def test_applying_again_writes_nothing(host, tree):
     before = tree.snapshot(times=True)
     host.apply(PODS)
     assert tree.snapshot(times=True) == before
+
+
+def test_a_rejected_key_takes_only_its_own_package_out(host, tree):
+    """CFG-5."""
+    tree.put(CONFIG, TOOLKIT)
+    host.apply(keys({"plugins": {CRI: {"containerd": {"default_runtime_name": "nvidia"}}}}), "demo/a", peers=PEERS)
+    host.apply(keys(GOOD), "demo/b", peers=PEERS)
+    assert (boot_containerd(tree, STOCK), tomllib.loads(tree.text(CONFIG))) == (1, tomllib.loads(STOCK) | GOOD)
+
+
+@pytest.mark.parametrize("history", ["another tool set it first", "it drifted before another package ran"])
+def test_a_declared_field_is_set_whoever_wrote_it_last(host, tree, history):
+    """CFG-2."""
+    tree.put(EKS, kubelet_file(maxPods=200 if "first" in history else 110))
+    host.apply(PODS, "demo/a", peers=PEERS)
+    if "drifted" in history:
+        tree.put(EKS, kubelet_file(providerID="other"))
+        host.apply({"kubelet": {"podsPerCore": 9}}, "demo/b", peers=PEERS)
+    boot(tree, EKS, kubelet_file())
+    assert effective(tree, [EKS])["maxPods"] == 200
+
+
+@pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
+def test_the_kubelet_never_starts_with_the_state_of_another_policy(tools, tree, dump):
+    """CFG-2. It would exit, and no Job could repair it. This needs no Python."""
+    static = {"cpuManagerPolicy": "static", "reservedSystemCPUs": "0"}
+    tree.put(KUBEADM, kubelet_file(dump))
+    tools.apply({"kubelet": static})
+    for fields, state in itertools.product([static, {}], ["static", "none"]):
+        tree.put(KUBEADM, kubelet_file(dump, providerID="upgraded", **fields))
+        tree.put(STATE, json.dumps({"policyName": state}))
+        start(tree)
+        assert (tree / STATE).exists() == (state == fields.get("cpuManagerPolicy", "none"))
+    tools.apply({})
+    assert not (tree / "/etc/systemd").exists()

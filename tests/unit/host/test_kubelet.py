@@ -255,7 +255,7 @@ def test_the_state_of_the_cpu_manager_goes_with_a_change_and_its_undo_even_if_it
         furnish(tree, state)
         tools.apply({"kubelet": fields})
         assert (tree / "/data/cpu_manager_state").exists() == stays
-        for is_left in (stays, True):  # only the first start removes it
+        for is_left in (stays, policy == "static"):  # later starts remove only a state of the other policy
             furnish(tree, state)
             start(tree)
             assert (tree / "/data/cpu_manager_state").exists() == is_left
