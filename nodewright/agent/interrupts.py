@@ -109,6 +109,11 @@ class InterruptRun:
         self._output.say(f"interrupt {self._interrupt.type}: done")
         return True
 
+    @property
+    def is_new(self) -> bool:
+        """Whether no earlier attempt has begun the interrupt."""
+        return not self._markers.exists() and self._lost_boot in (None, "", self._host.boot_id())
+
     def _is_finished(self, name: str) -> bool:
         try:
             said = (self._markers / f"{name}.complete").read_text("utf-8", "replace")

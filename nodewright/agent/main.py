@@ -122,7 +122,8 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
         from nodewright.agent.declared.revert.store import Store
 
         reboot = resource_id if invocation.interrupt.type == "node_restart" else None
-        return protected(Store.of(host, output), revert.protections(environment), attempt.run, reboot=reboot)
+        store, protections = Store.of(host, output), revert.protections(environment)
+        return protected(store, protections, attempt.run, reboot=reboot, is_new=attempt.is_new)
     package_config = config.load(copy_dir)
     output = Output.of_package(host, settings, package_config.name, package_config.version)
     # Use the NodeWright's name for the package: two packages of one image have the same name in config.json and may run

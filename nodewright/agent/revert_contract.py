@@ -19,7 +19,7 @@ CONFIRM: Final = "confirm"
 HOLD: Final = "hold"
 """The mode that stops the countdown of an unfinished change, until its next stage or the next boot."""
 RELEASE: Final = "release"
-"""The mode that leaves the host as it is, for a change that no stage will finish."""
+"""The mode for a change that no stage will finish. It stays, unless it still awaits its interrupt."""
 MODES: Final = (CONFIRM, HOLD, RELEASE)
 
 

@@ -27,6 +27,7 @@ class _Change:
     held_in: str = ""
     """The boot in which a pod has stopped the countdown."""
     reboots: bool = False
+    awaits_interrupt: bool = False
 
 
 @dataclass(slots=True)
@@ -87,7 +88,13 @@ class SimulatedReverts:
             if owner not in host.armed:
                 host.armed[owner] = _Change(protection, self._before_change(step))
             host.armed[owner].protection = protection
+            host.armed[owner].awaits_interrupt = mode == "config" and protection.interrupt not in ("", "noop")
         if (change := host.armed.get(owner)) is None or change.protection.change != protection.change:
+            return False
+        change.awaits_interrupt &= mode != "interrupt"
+        if mode == contract.RELEASE and change.awaits_interrupt:
+            host.reverted[owner] = host.armed.pop(owner).protection
+            change.undo()
             return False
         if mode in (contract.CONFIRM, contract.RELEASE, "post-interrupt"):
             del host.armed[owner]

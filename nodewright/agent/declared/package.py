@@ -150,6 +150,13 @@ class HostPackage:
                 self._converge(item, position, Comparison())
         self.machine.ledger.close()
 
+    def predecessors(self) -> list[str]:
+        """Return the owners of the declared items that no longer select the host. Sharing a file does not count."""
+        shared = (self.machine.record(item) for item in self._items() if not item.ALWAYS_SAVED)
+        return sorted(
+            {each for record in shared for each in record.owners.keys() - {self.owner, *self._others(record)}}
+        )
+
     def _items(self) -> list[Item]:
         found = [item.on(self.machine) for item in items_of(self.declaration)]
         for item, other in conflicts(found, found):

@@ -21,7 +21,7 @@ from nodewright.agent.declared.kinds import KINDS, TYPES, sources_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import Comparison, HostPackage, locked
-from nodewright.agent.declared.revert import confirmation
+from nodewright.agent.declared.revert import confirmation, withdrawal
 from nodewright.agent.declared.revert.guard import guarded
 from nodewright.agent.declared.revert.store import Store
 from nodewright.agent.declared.scripts import Script
@@ -103,12 +103,25 @@ def _pass_on(found: Comparison, output: Output) -> None:
 
 def _confirm(host: Host, output: Output, protection: revert.Protection, mode: str) -> None:
     """Confirm the change without the agents' lock, which another package may hold for a long time (RVT-3)."""
+    if mode == revert.RELEASE and withdrawal.awaits_interrupt(Store.of(host, output).change(protection.owner)):
+        with locked(host, output):
+            _withdraw(Store.of(host, output), protection.owner, protection.change)
     try:
         confirmation.confirm(Store.of(host, output), protection, mode if mode in revert.MODES else revert.CONFIRM)
     except RevertedError:
         with contextlib.suppress(AgentError, OSError), locked(host, output):  # otherwise the next change does it
-            confirmation.settle(Store.of(host, output))
+            store = Store.of(host, output)
+            confirmation.settle(store)
+            if store.change(protection.owner).facts.get("repeated"):
+                raise confirmation.error_of(store, store.change(protection.owner)) from None
         raise
+
+
+def _withdraw(store: Store, owner: str, only: str | None = None) -> None:
+    """Undo a package's change that still awaits its interrupt. The caller holds the agents' lock."""
+    with store.locked():
+        if only in (None, store.change(owner).facts.get("change")):
+            withdrawal.withdraw(store, store.change(owner))
 
 
 def _assignment(environment: Mapping[str, str]) -> Assignment:
@@ -173,7 +186,10 @@ def _run_mode(
         drift.forget_interrupt(package)
         package.resume()
     else:
-        with guarded(package.machine, package.owner, protection):
+        # A renamed package would otherwise take over items that were never tried, and have nothing to protect.
+        for owner in package.predecessors() if Store(package.machine).changes("armed") else ():
+            _withdraw(Store(package.machine), owner)
+        with guarded(package.machine, package.owner, protection, is_uninstall=invocation.stage == "uninstall"):
             return _apply(package, assignment, force=force)
     return Comparison()
 

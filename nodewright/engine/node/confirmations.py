@@ -81,7 +81,7 @@ def follow_confirmations(
             entry = _reverted(scope, entry, message)
             ended.append(Ended(entry.name, entry.version, entry.stage, succeeded=False, reverted=message))
         elif wanted is not None and wanted.mode != HOLD and (is_answered or _has_confirmed(entry, view)):
-            entry = replace(entry, unconfirmed="")
+            entry = _released(entry) if wanted.mode == RELEASE else replace(entry, unconfirmed="")
         elif wanted is not None and view is not None and not is_answered and _waits_for(wanted, view):
             waiting.append(_shown_as_running(view))
         entries[key] = entry
@@ -209,6 +209,18 @@ def _reverted(scope: Scope, entry: Entry, message: str) -> Entry:
         uninstall_interrupt=None,
         before_config=None,
     )
+
+
+def _released(entry: Entry) -> Entry:
+    """Return an entry without its protection. The host has undone a change that awaited its interrupt."""
+    entry = replace(entry, unconfirmed="")
+    is_owed = entry.interrupt_pending or bool(entry.config_keys) or entry.undo_interrupt is not None
+    if (entry.stage is Stage.CONFIG and is_owed) or (
+        entry.stage is Stage.INTERRUPT and entry.state is not State.COMPLETE
+    ):
+        pending = entry.interrupt_pending or not entry.config_keys
+        return replace(entry, stage=Stage.CONFIG, state=State.IN_PROGRESS, run="", interrupt_pending=pending)
+    return entry
 
 
 def _after_edit(scope: Scope, entry: Entry) -> Entry:

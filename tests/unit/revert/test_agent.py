@@ -168,6 +168,33 @@ def test_kernel_arguments_become_the_default_with_the_confirmation(host):
     assert [each.name for each in (host / "/boot/grub").iterdir()] == ["grub.cfg"]
 
 
+def test_a_boot_loader_that_still_finds_the_removed_file_starts_the_confirmed_arguments(host):
+    """RVT-5. GRUB was seen to do so after a power cut, because it replays no journal."""
+    assert host.job("config", ARGUMENTS) == host.job("interrupt", ARGUMENTS) == 0
+    host.boot()
+    with (host / "/boot/grub/nodewright.cfg").open() as stale:
+        assert host.job("interrupt", ARGUMENTS) == host.job("post-interrupt", ARGUMENTS) == 0
+        assert [line[0] for line in stale if "set default" in line] == ["#"]
+
+
+def test_a_rerun_during_the_trial_gets_a_new_trial(host):
+    """RVT-3, RVT-5."""
+    for _ in range(2):
+        assert host.job("config", ARGUMENTS) == host.job("interrupt", ARGUMENTS) == 0
+        host.boot()
+    assert host.job("interrupt", ARGUMENTS) == host.job("post-interrupt", ARGUMENTS) == 0
+
+
+@pytest.mark.parametrize("theirs", ["", "theirs\n"])
+def test_a_revert_backs_up_a_file_only_if_others_have_edited_it(host, theirs):
+    """RVT-4, HST-4."""
+    host.job("config", BROKEN)
+    host.put("/etc/kubelet.conf", replaced := host.text("/etc/kubelet.conf") + theirs)
+    host.wait(150)
+    assert host.job("hold", BROKEN) == REVERTED
+    assert [each.read_text() for each in (host / "/var/lib/nodewright/backups").glob("*")] == [replaced] * bool(theirs)
+
+
 @pytest.mark.parametrize("timer_is_first", [True, False])
 def test_a_reset_in_the_trial_returns_to_the_earlier_arguments_without_another_boot(host, timer_is_first):
     """RVT-5."""
@@ -208,6 +235,7 @@ def test_a_revert_keeps_what_another_package_wrote_to_the_same_file(host):
     host.wait(150)
     assert host.job("hold", BROKEN) == REVERTED
     assert host.text("/etc/kubelet.conf") == "maxPods: 110\ntheirs\n"
+    assert "edits of /etc/kubelet.conf were written again, and may need a restart" in host.message
 
 
 def test_two_unconfirmed_changes_of_one_file_are_reverted_together(host):

@@ -6,6 +6,7 @@ import pytest
 
 from nodewright.agent import revert_contract
 from nodewright.agent.revert_contract import REVERTED
+from nodewright.api import keys
 from nodewright.engine.node import confirmations
 from tests.unit.engine.machines import ended
 from tests.unit.engine.world import SETTINGS, World
@@ -20,13 +21,15 @@ class Modes(World):
 
     def __init__(self, package, hang, **settings):
         super().__init__("n1", settings=dataclasses.replace(SETTINGS, **settings))
-        self.modes, self.outcomes[hang] = [], "hang"
+        self.modes, self.pulling, self.outcomes[hang] = [], [], "hang"
         self.boot("n1", "first")
         self.cr(packages={"os": package})
         self.run()
 
     def create_job(self, body):
-        first = body["spec"]["template"]["spec"]["initContainers"][0]
+        pod, stage = body["spec"]["template"]["spec"], body["metadata"]["labels"][keys.LABEL_STAGE]
+        first, containers = pod["initContainers"][0], pod["initContainers"] + pod["containers"]
+        self.pulling += [f"{stage} {each['name']}" for each in containers if each["imagePullPolicy"] == "Always"]
         self.modes += first["args"][:1] if first["name"] == "confirm" else []
         return super().create_job(body)
 
@@ -68,6 +71,23 @@ def test_a_change_that_no_stage_will_finish_is_released(patch):
     world.run()
     assert (world.modes, world.state("n1")["os|1.0.0"].unconfirmed) == (["hold", "release"], "")
     assert not world.nodes["n1"].spec.unschedulable
+
+
+def test_a_package_that_returns_after_its_release_writes_again_under_protection():
+    """RVT-3: the host has undone the change."""
+    world = Modes(RESTARTS, INTERRUPT)
+    for packages in ({}, {"os": RESTARTS}):
+        world.cr(packages=packages)
+        world.run()
+    assert [what for what, _ in world.started].count("n1:os-1.0.0:config") == 2
+    assert world.modes == ["hold", "release", "hold"]
+
+
+def test_no_container_needs_the_registry_after_the_first_of_config():
+    """RVT-3: its outage would cause a revert."""
+    world = Modes(RESTARTS, "nothing")
+    assert [each for each in world.pulling if not each.startswith("apply")] == ["config os-init"]
+    assert world.status("n1") == "complete"
 
 
 def test_neither_a_reboot_nor_an_expired_job_applies_a_reverted_change_again():

@@ -13,7 +13,7 @@ from tests.unit.revert.hosts import MUTABLE
 from tests.unit.revert.test_agent import ALL_KINDS, GOOD
 
 SMALL = {"host": {"lines": ALL_KINDS["lines"], "kernelArguments": ["iommu=off"]}, "interrupt": {"type": "reboot"}}
-OURS = r"nodewright-revert|grub/custom.cfg|system/\.\w+\.tmp"
+OURS = r"nodewright-revert|grub/custom.cfg|(grub|system)/\.\w+\.tmp"
 JOBS = ("config", "hold", "interrupt", "post-interrupt")
 
 

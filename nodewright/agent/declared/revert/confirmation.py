@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from nodewright.agent.declared.revert import records, trial_boot
+from nodewright.agent.declared.revert import records, trial_boot, withdrawal
 from nodewright.agent.declared.revert.store import Change, Store
 from nodewright.agent.errors import RevertedError
-from nodewright.agent.revert_contract import CONFIRM, HOLD, Protection
+from nodewright.agent.revert_contract import CONFIRM, HOLD, RELEASE, Protection
 
 _CAUSES: Final = {
     "expired": "no pod confirmed the change within {seconds} s",
     "trial": "the host did not come up with the new kernel arguments",
     "services": "the kubelet or the container runtime did not come back",
+    withdrawal.WHY: "a package left the node or the spec before the interrupt of this change",
 }
 _MOST_ITEMS: Final = 10
 
@@ -28,6 +29,9 @@ def confirm(store: Store, protection: Protection, mode: str) -> None:
         if not is_ours or not (change.has("armed") or change.has("reverted")):
             output.say("no change waits for a confirmation")
             _tidy(store)
+            return
+        if mode == RELEASE and change.has("reverted") and change.text("why").strip() == withdrawal.WHY:
+            output.say("the change is undone, because its interrupt has not run")
             return
         if not store.is_lost(change):
             if mode == HOLD:
@@ -75,16 +79,25 @@ def raise_if_lost(store: Store, change: Change) -> None:
     """Log the journal from before the revert and raise RevertedError, if the change is reverted or will be."""
     if not store.is_lost(change):
         return
-    machine, facts = store.machine, change.facts
+    machine = store.machine
     if change.text("journal").strip():
         machine.output.say(f"the journal before the revert, kept in {machine.name(change.path)}/journal:")
         for line in records.redacted_journal(machine, change).splitlines():
             machine.output.out(line.encode())
+    raise error_of(store, change)
+
+
+def error_of(store: Store, change: Change) -> RevertedError:
+    """Return the error that says what was reverted, and why."""
+    facts = change.facts
     why = (change.text("why") or Change(store.path).text("reverting")).strip()
     failed = [f"{line.removeprefix('# ')} (its undo failed)" for line in change.text("failed").splitlines()]
     left = [*dict.fromkeys([*failed, *facts.get("kept", ())])]
     message = f"{_listed(facts['items']) or 'the change'}: {_CAUSES.get(why, _CAUSES['expired']).format(**facts)}"
-    raise RevertedError(f"{message}; not undone: {_listed(left)}" if left else message)
+    message += f"; not undone: {_listed(left)}" if left else ""
+    if facts.get("repeated"):
+        message += f"; other packages' edits of {_listed(facts['repeated'])} were written again, and may need a restart"
+    return RevertedError(message)
 
 
 def _keep(store: Store, change: Change) -> None:

@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator
 from typing import Final
 
+from nodewright.agent import durable
 from nodewright.agent.declared import entries
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.os_packages import OsPackage
@@ -20,7 +21,9 @@ _PROGRAMS: Final = ("sh", "systemctl", "flock", "timeout", "sync", "cp", "mv", "
 
 
 @contextlib.contextmanager
-def guarded(machine: Machine, owner: str, protection: Protection | None) -> Iterator[None]:
+def guarded(
+    machine: Machine, owner: str, protection: Protection | None, *, is_uninstall: bool = False
+) -> Iterator[None]:
     """Run `config` or `uninstall`. The caller holds the agents' lock.
 
     Raises RevertedError if the host has reverted this very change (RVT-6).
@@ -31,7 +34,7 @@ def guarded(machine: Machine, owner: str, protection: Protection | None) -> Iter
     if protection is None:
         yield
         return
-    guard = _Guard(store, protection)
+    guard = _Guard(store, protection, is_uninstall=is_uninstall)
     machine.before_item, machine.before_write = guard.before_item, guard.before_write
     try:
         yield
@@ -40,8 +43,9 @@ def guarded(machine: Machine, owner: str, protection: Protection | None) -> Iter
 
 
 class _Guard:
-    def __init__(self, store: Store, protection: Protection) -> None:
+    def __init__(self, store: Store, protection: Protection, *, is_uninstall: bool) -> None:
         self._store, self._protection, self._machine = store, protection, store.machine
+        self._is_uninstall = is_uninstall
         self._change = store.change(protection.owner)
         self._steps = Steps(store, self._change)
         ledger = self._machine.ledger
@@ -76,6 +80,7 @@ class _Guard:
         if self._is_armed:
             with self._writing():
                 self._store.renew(self._change)
+                records.note_written(self._machine, self._change)
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[None]:
@@ -102,8 +107,10 @@ class _Guard:
             edition=protection.edition,
             seconds=protection.seconds,
             patience=protection.patience,
+            interrupt="" if self._is_uninstall else protection.interrupt or change.facts.get("interrupt", ""),
             secrets=sorted({*change.facts.get("secrets", ()), *self._machine.secrets}),
         )
+        durable.remove(change.path / "tried")
         if protection.interrupt == "reboot":
             change.put("reboot")
         reloaded = ["systemd-sysctl.service"] if protection.interrupt == "restartAllServices" else []

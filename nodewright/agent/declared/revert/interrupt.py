@@ -13,10 +13,18 @@ from nodewright.agent.revert_contract import Protection
 from nodewright.agent.systemd import Systemd
 
 
-def protected(store: Store, protections: Sequence[Protection], run: Callable[[], bool], *, reboot: str | None) -> bool:
+def protected(
+    store: Store,
+    protections: Sequence[Protection],
+    run: Callable[[], bool],
+    *,
+    reboot: str | None,
+    is_new: bool = False,
+) -> bool:
     """Call `run` with the countdown of the interrupt's changes running, and return whether the interrupt is done.
 
-    `reboot` identifies the interrupt if it is a reboot. `post-interrupt` reports a revert.
+    `reboot` identifies the interrupt if it is a reboot. `is_new` means that no earlier attempt has begun it.
+    `post-interrupt` reports a revert.
     """
     own = [store.change(each.owner) for each in protections]
     own = [change for change, each in zip(own, protections) if change.facts.get("change") == each.change]
@@ -26,8 +34,11 @@ def protected(store: Store, protections: Sequence[Protection], run: Callable[[],
                 store.renew(change)
             if change.has("armed") and reboot is not None:
                 change.put("reboot")
+        for change in store.changes("armed"):
+            if reboot is not None or change in own:
+                change.put("tried")
         if reboot is not None and store.changes("armed"):
-            trial_boot.begin(store, reboot)
+            trial_boot.begin(store, reboot, is_new=is_new)
     if reboot is not None:
         return run()
 

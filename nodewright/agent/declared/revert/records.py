@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from nodewright.agent import durable
-from nodewright.agent.declared import edits
+from nodewright.agent.declared import boot_keys, edits, entries
+from nodewright.agent.declared.entries import Entry
 from nodewright.agent.declared.item import item_of
 from nodewright.agent.declared.kinds import TYPES
 from nodewright.agent.declared.machine import Machine
@@ -36,6 +37,12 @@ def keep_original(machine: Machine, change: Change, key: str) -> None:
         put(kept, original.read_bytes())
 
 
+def note_written(machine: Machine, change: Change) -> None:
+    """Record the files as the stage leaves them, so that a revert can tell what others have changed since."""
+    with contextlib.suppress(AgentError):
+        change.note(written={path: entries.read(machine, path).fingerprint for path in change.facts.get("files", ())})
+
+
 def settle(store: Store) -> None:
     """Correct the ledger for each reverted change. The caller holds both locks."""
     machine = store.machine
@@ -43,11 +50,12 @@ def settle(store: Store) -> None:
     for change in sorted(changes, key=lambda each: -each.facts["order"]):
         _restore(machine, change)
     owners = {each.facts["owner"] for each in changes}
-    _repeat_others(machine, owners, {path for each in changes for path in each.facts.get("files", ())})
+    _back_up_others(machine, changes)
+    repeated = _repeat_others(machine, owners, {path for each in changes for path in each.facts.get("files", ())})
     for change in changes:
         machine.ledger.close()
         change.put("journal", redacted_journal(machine, change))
-        change.note(records=None, secrets=[])
+        change.note(records=None, secrets=[], written={}, repeated=repeated)
     for change in store.changes("reverted"):
         for name in ("steps", "originals"):
             durable.remove_tree(change.path / name)
@@ -86,12 +94,30 @@ def _is_of(mark: str, facts: Mapping[str, Any]) -> bool:
     return f" {facts['owner']} " in mark or mark.partition(" ")[2] in facts["records"]
 
 
-def _repeat_others(machine: Machine, owners: set[str], files: set[str]) -> None:
-    """Repeat the edits that other packages made to the restored files in the meantime."""
-    for record in list(machine.ledger.records.values()):
-        item = item_of(record)
-        if item.target in files and record.original is not None and record.owners.keys() - owners:
+def _back_up_others(machine: Machine, changes: Sequence[Change]) -> None:
+    """Keep each replaced file that was not as a reverted stage had left it (HST-4)."""
+    written = {(path, found) for each in changes for path, found in each.facts.get("written", {}).items()}
+    for change in changes:
+        for path in change.facts.get("written", ()):
+            copy = change.replaced(path)
+            if copy.is_file() and not copy.is_symlink():
+                entry = Entry(copy.read_bytes())
+                is_restored = entry.fingerprint == entries.read(machine, path).fingerprint
+                if (path, entry.fingerprint) not in written and not is_restored:
+                    entries.back_up(machine, path, entry)
+                durable.remove(copy)
+
+
+def _repeat_others(machine: Machine, owners: set[str], files: set[str]) -> list[str]:
+    """Repeat the edits that other packages made to the restored files in the meantime. Returns those files."""
+    repeated = set()
+    theirs = [each for each in machine.ledger.records.values() if each.item.target in files]
+    theirs = [each for each in theirs if each.original is not None and each.owners.keys() - owners]
+    with contextlib.suppress(AgentError), boot_keys.updated(machine, map(item_of, theirs)):
+        for record, item in zip(theirs, map(item_of, theirs)):
             with contextlib.suppress(AgentError):  # its own package reports that
                 if not item.LIVE and not item.skipped(machine) and item.compare(machine, record):
                     item.apply(machine, record)
                     edits.commit(machine, item.target, ())
+                    repeated.add(item.target)
+    return sorted(repeated)

@@ -76,7 +76,11 @@ class Steps:
         entry, path, parent = entries.read(machine, target), quote(target), PurePosixPath(target).parent
         temporary = quote(machine.name(durable.temporary_name(machine.host.path(target, follow_last=False))))
         lines = [*self._mounted(target), f"rm -f {temporary}"]
-        if target.endswith("_manager_state"):  # the kubelet keeps writing it, and starts only with a matching one
+        is_state = target.endswith("_manager_state")
+        if not is_state:
+            replaced = machine.name(self._change.replaced(target))
+            lines += [f"[ -e {replaced} ] || [ ! -f {path} ] || cp -a {path} {replaced} || :"]
+        if is_state:  # the kubelet keeps writing it, and starts only with a matching one
             lines += [f"{_LIMIT} systemctl stop -- {quote(programs.unit_of(machine.host, 'kubelet'))}", f"rm -f {path}"]
         elif entry.fingerprint:
             copy = machine.name(self._change.path / "steps" / digest(key))

@@ -82,6 +82,10 @@ class Change:
         found: dict[str, Any] = json.loads(self.text("facts.json") or "{}")
         return found
 
+    def replaced(self, target: str) -> Path:
+        """Return where the revert leaves the version of a file that it replaces."""
+        return self.path / "steps" / f"{digest(target)}.replaced"
+
     def note(self, **facts: Any) -> None:
         """Add to the facts."""
         if (merged := {**self.facts, **facts}) != self.facts:

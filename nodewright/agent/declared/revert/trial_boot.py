@@ -51,10 +51,11 @@ def timer_only(obstacle: str) -> str:
     return f"the boot loader cannot try the arguments for one boot, since {obstacle}; only the timer protects this host"
 
 
-def begin(store: Store, interrupt: str) -> None:
-    """Select the new arguments for the next boot, unless this interrupt has had its boot."""
+def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
+    """Select the new arguments for the next boot, unless this interrupt has had its boot and is not run anew."""
     machine, word = store.machine, digest(interrupt)
-    if not machine.path(FILE).exists() or store.is_reverting or (_trial(store)[1] == word and _has_booted(store)):
+    is_over = _trial(store)[1] == word and _has_booted(store) and not is_new
+    if not machine.path(FILE).exists() or store.is_reverting or is_over:
         return
     added = f" nodewright.trial={word} panic=10"
     if machine.has("dracut"):
@@ -78,13 +79,28 @@ def is_untried(store: Store, change: Change) -> bool:
 
 
 def accept(machine: Machine) -> None:
-    """Make the new arguments the default."""
-    durable.remove(machine.path(FILE))
+    """Make the new arguments the default.
+
+    GRUB replays no journal, so after a power cut it may still find the removed file. A write into the file's own blocks
+    reaches it at once, and turns the default into a comment.
+    """
+    path = machine.path(FILE)
+    if not path.exists():
+        return
+    with path.open("r+b") as file:
+        place = file.read().find(_DEFAULT.encode())
+        durable.remove(path)
+        if place >= 0:
+            os.pwrite(file.fileno(), b"#", place)
+            os.fsync(file.fileno())
+    machine.flush()
 
 
 def tidy(machine: Machine) -> None:
     """Remove our line from `custom.cfg` once it has no purpose."""
     custom = machine.path(_CUSTOM)
+    for each in (_CUSTOM, FILE):
+        entries.tidy(machine, each)
     if not machine.path(FILE).exists() and custom.is_file() and _INCLUDE in (content := custom.read_bytes()):
         _write_custom(machine, content.replace(_INCLUDE, b""))
 
