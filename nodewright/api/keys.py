@@ -90,6 +90,7 @@ PICK_PREFIX: Final = f"{PREFIX}pick_"
 PULL_PREFIX: Final = f"{PREFIX}pull_"
 UNPROVEN_PREFIX: Final = f"{PREFIX}unproven_"
 WAIT_PREFIX: Final = f"{PREFIX}wait_"
+WITHDRAWN_PREFIX: Final = f"{PREFIX}withdrawn_"
 AUTO_TAINT_PREFIX: Final = f"{PREFIX}autoTaint_"
 
 PER_CR_PREFIXES: Final = (
@@ -108,6 +109,7 @@ PER_CR_PREFIXES: Final = (
     HEALTH_PREFIX,
     HISTORY_PREFIX,
     UNPROVEN_PREFIX,
+    WITHDRAWN_PREFIX,
 )
 """The prefixes of the Node labels and annotations that exist once for each NodeWright.
 
@@ -131,6 +133,11 @@ def node_state_key(cr: str) -> str:
 def unproven_key(cr: str) -> str:
     """Annotation in which a deleted NodeWright leaves the health state of a node that has not passed (OTH-4)."""
     return UNPROVEN_PREFIX + cr
+
+
+def withdrawn_key(cr: str) -> str:
+    """Annotation in which a deleted NodeWright leaves the request of its rollback (OTH-4)."""
+    return WITHDRAWN_PREFIX + cr
 
 
 def status_key(cr: str) -> str:

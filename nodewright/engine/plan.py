@@ -19,6 +19,7 @@ from nodewright.engine.deletion import plan as deletion
 from nodewright.engine.deletion.leftovers import homeless_jobs, leavers, leaving_picks, stale_metadata
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.health.review import review_rollout
+from nodewright.engine.history.inherited import plan_inherited
 from nodewright.engine.history.plan import plan_history
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.predecessors import Turn, complete_by_state, is_deleting
@@ -61,6 +62,8 @@ class Engine:
             return Plan(finalizer=FinalizerChange.ADD)  # before any other write (CHG-11)
         if cr.spec is None:
             return plan_unreadable(cr, now)
+        if (inherited := plan_inherited(snapshot, cr.spec, now)) is not None:
+            return inherited
         return self._roll_out(snapshot, self._cache.nodes(snapshot, cr.spec), now) or Plan(wake_at=now, is_partial=True)
 
     def _roll_out(self, snapshot: Snapshot, cache: NodeCache, now: float) -> Plan | None:

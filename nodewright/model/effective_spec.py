@@ -9,14 +9,22 @@ from typing import Any
 
 from nodewright.api import keys
 from nodewright.api.inspection import DriftMode, InterruptPolicy
-from nodewright.api.nodewright import KUBELET_REVERT_AFTER, NodeWrightSpec, Package, parse_nodewright_spec
+from nodewright.api.nodewright import (
+    KUBELET_REVERT_AFTER,
+    Interrupt,
+    InterruptType,
+    NodeWrightSpec,
+    Package,
+    parse_nodewright_spec,
+)
 from nodewright.api.shape import Fault, entry
 from nodewright.api.validation import validate_nodewright
 from nodewright.model.not_undone import limits_of
 from nodewright.model.revisions import Packages, Revision, empty_fields, owned_by, packages_of, with_empty
 from nodewright.model.rollback import Request, Rollback, digests_after, is_lower, request_of
 from nodewright.model.snapshot import CR
-from nodewright.model.withdrawn import withdrawn_packages
+from nodewright.model.withdrawn import covering, withdrawn_packages
+from nodewright.words import shortened
 
 
 def with_rollback(cr: CR, revisions: Iterable[Revision]) -> CR:
@@ -39,7 +47,7 @@ def _substitute(cr: CR, applied: NodeWrightSpec, stored: Sequence[Revision], own
         return cr
     found = (each for each in (*own, *stored) if each.digest == request.digest)
     if (target := min(found, key=lambda each: each.problem, default=None)) is None or target.problem:
-        problem = "is missing, or ControllerRevisions cannot be listed" if target is None else target.problem
+        problem = _missing(request) if target is None else target.problem
         return _held(cr, f"asks for revision {request.target}, which {problem}")
     earlier, empty = target.packages(), empty_fields(applied)
     request = request.with_differences(written, earlier)
@@ -62,6 +70,13 @@ def _substitute(cr: CR, applied: NodeWrightSpec, stored: Sequence[Revision], own
     rollback = Rollback(request, applied, is_whole, downgrades, limits, digests, tuple(request.edited(written)))
     spec = spec if request.ended else _with_config_interrupts(spec, withdrawn)
     return replace(cr, spec=spec, faults=(), rollback=rollback)
+
+
+def _missing(request: Request) -> str:
+    if not request.inherited:
+        return "is missing, or ControllerRevisions cannot be listed"
+    names = shortened(list(request.packages), 10)
+    return f"was deleted with an earlier NodeWright of this name; the spec has what its rollback withdrew ({names})"
 
 
 def _held(cr: CR, problem: str) -> CR:
@@ -108,11 +123,18 @@ def _with_interrupt(target: Mapping[str, Any], withdrawn: Mapping[str, Any]) -> 
         return target
     if withdrawn.get("interruptPolicy") != InterruptPolicy.IF_NEEDED:
         target = {key: value for key, value in target.items() if key != "interruptPolicy"}
-    if own is not None and own["type"] == theirs["type"] == "service":
-        services = [*own.get("services", ())]
-        more = [each for each in theirs.get("services", ()) if each not in services]
-        return {**target, "interrupt": {**own, "services": services + more}} if more else target
-    return {**target, "interrupt": theirs} if own is None or theirs["type"] == "reboot" else target
+    try:
+        mine = None if own is None else Interrupt.model_validate(own, strict=False)
+    except ValueError:
+        return target  # parsing the effective spec reports it
+    both = _covering(mine, Interrupt.model_validate(theirs, strict=False))
+    return {**target, "interrupt": both.model_dump(mode="json", exclude_defaults=True)}
+
+
+def _covering(own: Interrupt | None, theirs: Interrupt) -> Interrupt:
+    """A spec cannot have both `restartAllServices` and units. Node state then adds `theirs` (`undoInterrupt`)."""
+    both = covering(own, theirs)
+    return own if own is not None and both.type is InterruptType.RESTART_ALL_SERVICES and both.services else both
 
 
 def _with_config_interrupts(spec: NodeWrightSpec, withdrawn: Mapping[str, Package]) -> NodeWrightSpec:
@@ -120,7 +142,8 @@ def _with_config_interrupts(spec: NodeWrightSpec, withdrawn: Mapping[str, Packag
     packages = dict(spec.packages)
     for name, theirs in withdrawn.items():
         if (own := packages.get(name)) is not None and own.host is None and own.version == theirs.version:
-            interrupts = own.config_interrupts | theirs.config_interrupts
+            mine = own.config_interrupts
+            interrupts = mine | {key: _covering(mine.get(key), it) for key, it in theirs.config_interrupts.items()}
             packages[name] = own.model_copy(update={"config_interrupts": interrupts})
     return spec.model_copy(update={"packages": packages})
 

@@ -86,6 +86,10 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """The node's taints, condition statuses and holds before the change (OTH-1). None if they were not recorded."""
     returned: bool = False
     """The Node has registered again, and has the baseline of its earlier UID (OTH-4)."""
+    batch: str = ""
+    """Set if the node passed for a deleted NodeWright of this name: identifies its batch, for approvals (OTH-4)."""
+    spared: bool = False
+    """It had no interrupt in that batch (INS-7)."""
 
     @property
     def is_checked(self) -> bool:
@@ -124,6 +128,8 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
             failure=failure,
             cordoned=False,
             accepted=None,
+            batch="",
+            spared=False,
         )
 
 

@@ -42,6 +42,8 @@ class UnprovenNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A digest of its `providerID`."""
     origin: str = ""
     """Its key in `HealthRecord.origins`."""
+    withdrawn: bool = False
+    """It has not begun its rollback, or was already sick when it did. Its deletion does not count then (RBK-5)."""
 
 
 class Origin(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):

@@ -77,6 +77,8 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """By package, the fields that are set and have only defaults. The digest omits them. None if unknown."""
     failed: tuple[str, ...] = ()
     """The packages that may have caused its halt (RBK-3)."""
+    after: int = 0
+    """The number of the revision that it replaced when it was last applied. 0 if there was none, or it is unknown."""
 
 
 class _Data(msgspec.Struct, rename="camel"):

@@ -40,6 +40,8 @@ class Request(msgspec.Struct, frozen=True, omit_defaults=True, rename={"source":
     """The target never completed, so what remains of it rolls out with soak and approvals (RBK-5)."""
     ran: tuple[str, ...] | None = None
     """The withdrawn packages that had begun on a node. None if that is unknown."""
+    inherited: int = 0
+    """Set if a deleted NodeWright of this name has left the request: its `rollback-count` (OTH-4)."""
 
     @staticmethod
     def of(source: int, written: Packages, target: Revision, *, time: str, user: str, halt: str = "") -> "Request":
@@ -128,8 +130,13 @@ def digests_after(target: Revision, revisions: Iterable[Revision], written: Pack
 
 def request_of(meta: ObjectMeta) -> Request | None:
     """Return the NodeWright's request. Return None if the annotation is absent or unreadable."""
+    return parse_request(meta.annotations.get(keys.ROLLBACK, "null"))
+
+
+def parse_request(text: str) -> Request | None:
+    """Parse the text of a request. Return None if it is unreadable."""
     try:
-        return msgspec.json.decode(meta.annotations.get(keys.ROLLBACK, "null"), type=Request | None)
+        return msgspec.json.decode(text, type=Request | None)
     except UNREADABLE:
         return None
 

@@ -4,6 +4,7 @@ This reads the stored revisions and not only the request, so it also holds once 
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 from nodewright.api.nodewright import Interrupt, InterruptType, NodeWrightSpec, Package, parse_nodewright_spec
 from nodewright.model.revisions import Outcome, Revision, digest_of, packages_of
@@ -11,6 +12,12 @@ from nodewright.model.rollback import Request, Rollback
 from nodewright.model.rollback_target import runs_alike
 
 Withdrawn = Mapping[str, tuple[Package, ...]]
+STRONGEST_FIRST: Final = (
+    InterruptType.REBOOT,
+    InterruptType.RESTART_ALL_SERVICES,
+    InterruptType.SERVICE,
+    InterruptType.NOOP,
+)
 
 
 def withdrawn_packages(
@@ -28,7 +35,20 @@ def withdrawn_packages(
 
 def replaces(withdrawn: Interrupt, own: Interrupt | None) -> bool:
     """Whether undoing a change needs the interrupt that made it live, because the package's own is not enough."""
-    return own is None or withdrawn.type is InterruptType.REBOOT
+    return own is None or withdrawn.type is InterruptType.REBOOT or covering(own, withdrawn) != own
+
+
+def covering(own: Interrupt | None, withdrawn: Interrupt) -> Interrupt:
+    """Return one interrupt that does what both do (INT-10). That is `own`, if it is enough."""
+    if own is None:
+        return withdrawn
+    kind = min(own.type, withdrawn.type, key=STRONGEST_FIRST.index)
+    if kind is InterruptType.REBOOT:
+        return own if own.type is kind else withdrawn
+    more = [
+        each for each in withdrawn.services if each not in own.services and withdrawn.type is not InterruptType.NOOP
+    ]
+    return Interrupt(type=kind, services=(*own.services, *more)) if more or kind is not own.type else own
 
 
 def _forms(

@@ -66,12 +66,10 @@ def _show_packages(printer: Printer, name: str, revisions: Sequence[Revision], n
 
 
 def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], current: str) -> None:
-    # The predecessor of the first row is further down if it was applied again.
-    earlier = (each for each in revisions if each.revision == revisions[0].revision - 1 and not each.problem)
-    table, before = Table(_REVISIONS), next((each.as_applied() for each in earlier), None)
+    table = Table(_REVISIONS)
     for each in revisions:
         record, packages = each.record, None if each.problem else each.as_applied()
-        changes = [] if packages is None else list(_differences(before, packages))
+        changes = [] if packages is None else list(_differences(_replaced(each, revisions), packages))
         item = {
             "revision": each.revision,
             "current": each.digest == current,
@@ -87,7 +85,6 @@ def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], 
         }
         row = (each.revision, record.started, record.ended, item["outcome"], record.good, record.manager, record.cause)
         table.add((*row, "; ".join(changes)), item, f"controllerrevision.apps/{each.metadata.name}")
-        before = packages
     events = _events(revisions)
     if printer.flags.output in (Output.JSON, Output.YAML):
         printer.document({"nodewright": name, "revisions": table.items, "events": events.items})
@@ -98,6 +95,13 @@ def _show_revisions(printer: Printer, name: str, revisions: Sequence[Revision], 
         printer.table(events, empty="")
     for note in _gaps(revisions, current):
         printer.note(note)
+
+
+def _replaced(revision: Revision, revisions: Sequence[Revision]) -> Packages | None:
+    """Return the packages that the revision replaced. Earlier releases did not record which those were."""
+    previous = (each.revision for each in revisions if each.record.turn == revision.record.turn - 1)
+    number = revision.record.after or next(previous, revision.revision - 1)
+    return next((each.as_applied() for each in revisions if each.revision == number and not each.problem), None)
 
 
 def _events(revisions: Sequence[Revision]) -> Table:

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from nodewright.engine.deletion.notes import notes_for_successor
 from nodewright.engine.node.cr_scope import NodeKeys
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.predecessors import has_to_uninstall
@@ -35,7 +36,8 @@ def cleanup_of(cr: CR, jobs: tuple[Job, ...], node: Node, *, is_held: bool = Fal
     pending = (spec is not None and has_to_uninstall(cr.name, spec, node)) or _is_unconfirmed(cr, node)
     plan = None
     if not pending and (unfinished or own.state in node.metadata.annotations or carries(own, node)):
-        plan = leave(own, node, own_jobs, why="its NodeWright is being deleted", forget_state=True, is_held=is_held)
+        why, notes = "its NodeWright is being deleted", notes_for_successor(cr, own, node)
+        plan = leave(own, node, own_jobs, why=why, forget_state=True, is_held=is_held, notes=notes)
     return NodeCleanup(node, pending, unfinished, plan)
 
 

@@ -31,6 +31,7 @@ def with_approvals(
     """Return the updated record, and the nodes that wait for an approval, each with the batch that needs it."""
     value = context.cr.meta.annotations.get(keys.APPROVED, "")[:_LONGEST_VALUE]
     record = _for_content(context, record, layout, value)
+    record = _with_inherited(context, record, cohorts, layout)
     record = _for_interrupts(record, cohorts, layout)
     record = replace(record, batches=_counted(record, cohorts, layout))
     finished = _finished(record, cohorts)
@@ -72,6 +73,22 @@ def _for_content(context: Context, record: HealthRecord, layout: Layout, value: 
         record = replace(record, batches={}, approved={}, superseded=rollout if is_possible(rollout) else 0)
         record = spend(record, record.request)
     return replace(record, content=context.content)
+
+
+def _with_inherited(context: Context, record: HealthRecord, cohorts: Cohorts, layout: Layout) -> HealthRecord:
+    """Count the batches that passed for a deleted NodeWright of this name. Its approvals are not taken over (OTH-4)."""
+    if context.cr.published.get("rollout") not in (None, 1):
+        return record
+    seen = defaultdict[str, dict[str, bool]](dict)
+    for cohort in cohorts:
+        name, traits = layout.named(cohort), cohort.traits
+        if name in record.batches or traits.pick is not None or traits.outcome is not Outcome.COMPLETE:
+            continue
+        for node in cohort.nodes.values():
+            if (state := node.health) is not None and state.batch and _has_result(record, node):
+                seen[name][state.batch] = seen[name].get(state.batch, True) and state.spared
+    found = {name: Batches(len(each), spared=all(each.values())) for name, each in seen.items()}
+    return replace(record, batches=record.batches | found) if found else record
 
 
 def _for_interrupts(record: HealthRecord, cohorts: Cohorts, layout: Layout) -> HealthRecord:

@@ -41,7 +41,7 @@ def carried_over(context: Context, stored: HealthRecord, facts: Facts) -> Health
         origins=stored.origins,
         changing=stored.changing,
         halted=stored.halted,
-        unproven=stored.unproven,
+        unproven={uid: replace(each, withdrawn=context.scope.rolls_back) for uid, each in stored.unproven.items()},
         proving=stored.proving,
         spent=stored.spent,
         resumed=_resume_order(context.revision, context.cr.meta.annotations)[1],  # of an earlier turn of this revision
@@ -59,9 +59,11 @@ def with_failures(
         uid, has_failed = node.node.metadata.uid, has_failed_at(record.revision, node)
         if not (has_failed or node.unproven):
             continue
-        entry = observed(context, node.node, node.health, record.unproven.get(uid, UnprovenNode(node.name)))
+        before = record.unproven.get(uid, UnprovenNode(node.name))
+        entry = _in_rollback(context, record, node, before, observed(context, node.node, node.health, before))
         entry = replace(entry, machine=machine_of(node.node), origin=origin_of(node, origins))
-        if has_failed and (entry.sick or not entry.noticed or _has_failed_a_check(record.revision, node)):
+        is_blamed = (entry.sick and not entry.withdrawn) or not entry.noticed
+        if has_failed and (is_blamed or _has_failed_a_check(record.revision, node)):
             record = _with_failed(record, uid, entry, _suspects(node))
         elif node.unproven and uid not in record.failed and (entry.noticed or node.outcome is not Outcome.ERRORING):
             entries[uid] = entry
@@ -76,6 +78,19 @@ def with_failures(
 def has_failed_at(revision: str, node: NodeFacts) -> bool:
     """Whether a stage of the spec has failed on the node, or a check has failed at this revision."""
     return node.failed or _has_failed_a_check(revision, node)
+
+
+def _in_rollback(
+    context: Context, record: HealthRecord, node: NodeFacts, before: UnprovenNode, entry: UnprovenNode
+) -> UnprovenNode:
+    """Mark a node whose removal would be caused by the withdrawn revision, and not by the rollback (RBK-5)."""
+    if not context.scope.rolls_back:
+        return replace(entry, withdrawn=False) if entry.withdrawn else entry
+    if node.health is not None and node.health.revision != record.revision:
+        has_failed = node.node.metadata.uid in record.proving or (before.withdrawn and before.sick)
+        return replace(entry, withdrawn=True, sick=entry.sick or has_failed)
+    is_withdrawn = before.withdrawn and before.sick
+    return replace(entry, withdrawn=is_withdrawn, sick=entry.sick or is_withdrawn)
 
 
 def _has_failed_a_check(revision: str, node: NodeFacts) -> bool:
@@ -123,7 +138,9 @@ def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> tuple
     for uid in sorted(absent - released):
         if (failed := record.failed.get(uid)) is not None:
             entry = UnprovenNode(failed.name, machine=failed.machine, origin=failed.origin)
-        elif has_failed_by_removal(context, uid, entry := record.unproven[uid]):
+        elif (entry := record.unproven[uid]).withdrawn and context.scope.rolls_back:
+            pass
+        elif has_failed_by_removal(context, uid, entry):
             record = _with_failed(record, uid, entry, record.changing)
         else:
             lost.append(entry)

@@ -41,6 +41,7 @@ def of_current(
     record, now = Record() if current is None else current.record, rfc3339(result.now)
     if not record.turn or current is not revisions[-1]:
         record = _applied(result, record, turn=revisions[-1].record.turn + 1 if revisions else 1)
+        record = replace(record, after=next((each.revision for each in revisions[::-1] if each is not current), 0))
     cause = shorten(result.cr.meta.annotations.get(keys.CHANGE_CAUSE, ""), 512) or record.cause
     empty = empty_fields(result.scope.written)
     record = replace(record, cause=cause, empty=empty if empty or record.empty is not None else None)

@@ -47,6 +47,7 @@ class NodeKeys:
     inspect: str = ""
     history: str = ""
     unproven: str = ""
+    withdrawn: str = ""
 
     @staticmethod
     def of(cr: str) -> "NodeKeys":
@@ -66,6 +67,7 @@ class NodeKeys:
             cr=cr,
             health=keys.health_key(cr),
             unproven=keys.unproven_key(cr),
+            withdrawn=keys.withdrawn_key(cr),
             wait=keys.wait_key(cr),
             history=keys.history_key(cr),
             inspect=keys.inspect_key(cr),
@@ -146,6 +148,14 @@ class Scope:
     def withdraws_config(self) -> bool:
         """Whether a replaced configuration stops spreading, instead of reaching every node first (GUA-3, RBK-4)."""
         return self.spec.health is not None or self.rollback is not None
+
+    @property
+    def may_uninstall(self) -> bool:
+        """Whether a node may be in an uninstall. Admission rejects another version meanwhile (ADM-18, RBK-6)."""
+        rollback = self.rollback
+        return bool(self.uninstalls) or (
+            rollback is not None and bool(rollback.downgrades) and not rollback.request.ended
+        )
 
     def with_downgrades(self, entries: NodeState) -> "Scope":
         """Return the scope for one node, where a rollback may first uninstall the withdrawn versions (RBK-4)."""

@@ -25,6 +25,7 @@ from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.health import follow_packages, holds_cordon
 from nodewright.engine.node.job_views import NodeJobs
+from nodewright.engine.node.missed_reboots import with_missed_reboot
 from nodewright.engine.node.never_served import may_be_new
 from nodewright.engine.node.owed import next_stage, owed_interrupts
 from nodewright.engine.node.package_work import Work, work_of
@@ -88,6 +89,8 @@ def evaluate(
     request = None if own_pick is None else own_pick.reboot
     views = follow_reboots(scope.settings, node, before, views, overdue=request is not None and request.overdue)
     state, views, reverts = follow_confirmations(scope, node, before, views)
+    if own_pick is not None and own_pick.unconfirmed:
+        state = with_missed_reboot(state, node, own_pick, health_of(scope.name, node), kept=scope.spec.packages)
     at_work = [view for view in views.own if not view.job.finished]
     unfinished = bool(at_work)
     ignored = node.metadata.labels.get(keys.IGNORE_LABEL) == "true"

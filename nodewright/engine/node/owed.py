@@ -1,21 +1,12 @@
 """Finds and merges pending interrupts, and decides which stages need a drained node (INT-1, INT-10, LIF-8, CHG-3)."""
 
 from collections.abc import Iterable, Mapping
-from typing import Final
 
 import msgspec
 
 from nodewright.api.nodewright import Interrupt, InterruptType, Package, config_key_matches
 from nodewright.model.node_state import Entry, NodeState, Stage, State
-from nodewright.model.withdrawn import replaces
-
-_RANK: Final = {
-    InterruptType.REBOOT: 0,
-    InterruptType.RESTART_ALL_SERVICES: 1,
-    InterruptType.SERVICE: 2,
-    InterruptType.NOOP: 3,
-}
-"""The lowest number wins when interrupts are merged (INT-10)."""
+from nodewright.model.withdrawn import STRONGEST_FIRST, replaces
 
 
 def owed_interrupts(entry: Entry, package: Package) -> tuple[Interrupt, ...]:
@@ -70,7 +61,7 @@ def merged(owed: Iterable[tuple[str, Interrupt]]) -> tuple[str, Interrupt]:
         ValueError: `owed` is empty.
     """
     everything = list(owed)
-    name, best = min(everything, key=lambda each: (_RANK[each[1].type], each[0]))
+    name, best = min(everything, key=lambda each: (STRONGEST_FIRST.index(each[1].type), each[0]))
     if best.type is InterruptType.REBOOT:
         return name, Interrupt(type=best.type)
     services = {service for _, each in everything if each.type is InterruptType.SERVICE for service in each.services}

@@ -21,7 +21,6 @@ from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
 from nodewright.engine.rollout.membership import Membership
-from nodewright.engine.rollout.out_of_service import budget_used_up
 from nodewright.engine.rollout.round import Result, Round
 from nodewright.engine.rollout.slots import Slots, can_stop
 from nodewright.model.pick import Pick, after, is_unfinished
@@ -286,7 +285,7 @@ class Batch(Slots):
             return None
         if self.slots or not down:
             return self._too_full()
-        return budget_used_up(self._compartment.name, self.largest_domain, self.out_of_service.values())
+        return self._filled(self.largest_domain, self.out_of_service.values())
 
     def takes_rest_of_domain(self) -> bool:
         """Whether the running batch can accept another node of a domain that has only partly started (BUD-7).

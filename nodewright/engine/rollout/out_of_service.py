@@ -36,7 +36,9 @@ def blocks_until(pick: Pick | None, settings: PlanSettings) -> float:
     return seconds(pick.blocked_since if pick is not None else "") + (settings.stage_timeout or 3600.0)
 
 
-def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
+def budget_used_up(
+    compartment: str, ceiling: int, nodes: Collection[NodeFacts], *, may_uninstall: bool = False
+) -> Reason:
     """Return the reason for nodes that wait because the out-of-service `nodes` have used up the budget."""
     names = sorted(node.name for node in nodes)
     named = ", ".join(names[:_NAMES_SHOWN]) + (
@@ -45,7 +47,7 @@ def budget_used_up(compartment: str, ceiling: int, nodes: Collection[NodeFacts])
     where = "" if compartment == DEFAULT_COMPARTMENT else f" in compartment {compartment}"
     # Admission rejects another version, and a rerun would abandon the uninstall (ADM-18, INT-15a).
     uninstalls = any(entry.stage.is_uninstall for node in nodes for entry in node.entries.values())
-    how = "its uninstall" if uninstalls else "(after a rerun or a fixed version)"
+    how = "its uninstall" if uninstalls else f"(after a rerun{'' if may_uninstall else ' or a fixed version'})"
     return Reason(
         Code.BUDGET_USED_UP,
         f"the budget of {ceiling}{where} is used up by {'nodes that are' if len(names) > 1 else 'a node that is'} "

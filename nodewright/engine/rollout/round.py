@@ -40,6 +40,7 @@ class Round:
     """The NodeWright has `pacing: Rolling` (WRK-1)."""
     admission: "Admitting | None" = None
     revision: str = ""
+    may_uninstall: bool = False
 
     def rolls(self, compartment: Compartment) -> bool:
         """Whether the compartment starts another node as soon as one finishes, without waiting for the batch."""

@@ -1,7 +1,7 @@
 """Counts the slots of a batch against its size and its budget (ROL-5, ROL-7, SAF-1 to SAF-3)."""
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Compartment
@@ -51,11 +51,14 @@ class Slots:
         if compartment.strategy is not None and (threshold := compartment.strategy.failure_threshold) is not None:
             # Blocked nodes fail no batch, so the threshold would never see them.
             blocked = [each for each in self.out_of_service.values() if not has_failed(each)]
-            return budget_used_up(compartment.name, threshold, blocked) if len(blocked) >= threshold else None
+            return self._filled(threshold, blocked) if len(blocked) >= threshold else None
         if down >= compartment.ceiling:
-            return budget_used_up(compartment.name, compartment.ceiling, self.out_of_service.values())
+            return self._filled(compartment.ceiling, self.out_of_service.values())
         is_full = compartment.strategy is None and self.slots + more + down >= self._size
         return self._too_full() if is_full else None
+
+    def _filled(self, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
+        return budget_used_up(self._compartment.name, ceiling, nodes, may_uninstall=self._common.may_uninstall)
 
     def _too_full(self) -> Reason:
         if not self._size:

@@ -6,6 +6,7 @@ from nodewright.api.keys import IGNORE_LABEL
 from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.node.evidence import failure_message
+from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
 from nodewright.engine.rollout.out_of_service import blocks_until, has_failed, is_out_of_service
 from nodewright.engine.status.conditions import (
@@ -43,7 +44,7 @@ def stalled_condition(result: PassResult, *, malformed: list[str], stopped: str)
     if result.mode is not Mode.RUN:
         return None
     if used_up := _budget_used_up(result):
-        return Wanted("Stalled", used_up, "StageFailed")
+        return used_up
     if endless := _blocked_nodes(result) or _endless_drains(result):
         return endless
     halted = _halted(result)
@@ -51,7 +52,7 @@ def stalled_condition(result: PassResult, *, malformed: list[str], stopped: str)
         return None
     failed = sorted(name for name, o in result.outcomes.items() if o.status is Status.ERRORING)
     if failed:
-        return Wanted("Stalled", _failed(result, failed), "StageFailed")
+        return Wanted("Stalled", _failed(result, failed), _cause(result, failed))
     if malformed:
         return Wanted(
             "Stalled",
@@ -71,28 +72,37 @@ def _used_up(result: PassResult) -> set[Reason]:
     return found
 
 
-def _budget_used_up(result: PassResult) -> str:
-    """Describe the failed nodes that have used up the budget, or return "" if there are none (SAF-3).
+def _budget_used_up(result: PassResult) -> Wanted | None:
+    """Return `Stalled` if failed nodes have used up the budget (SAF-3).
 
     A node that is only tainted after its reboot does not stall the rollout, because start-up taints are removed
-    automatically.
+    automatically. Nor does one that is blocked by its removal, which frees its place.
     """
     if not (reasons := _used_up(result)):
-        return ""
+        return None
     failed = sorted(
         name
         for name, node in result.facts.items()
         if node.unavailable and node.outcome is not None and has_failed(node)
+        if not (node.has_notice and node.outcome is Outcome.BLOCKED)
     )
     if not failed:
-        return ""
+        return None
     sentences = [
         *(text for problem, remedy in _failures(result, failed) for text in (problem, f"to recover, {remedy}")),
         *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
         "the rollout continues when one of the failed nodes completes",
         f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
     ]
-    return ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
+    text = ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
+    return Wanted("Stalled", text, _cause(result, failed))
+
+
+def _cause(result: PassResult, names: list[str]) -> str:
+    """Return `StageFailed`, unless these nodes have only failed their health checks."""
+    nodes = (result.facts[name] for name in names)
+    is_unhealthy = all(not each.failed and each.health and each.health.phase is HealthPhase.FAILED for each in nodes)
+    return (Code.HEALTH_FAILED if is_unhealthy else Code.STAGE_FAILED).value
 
 
 def _blocked_nodes(result: PassResult) -> Wanted | None:
@@ -190,7 +200,8 @@ def _failures(result: PassResult, names: list[str]) -> list[tuple[str, str]]:
         where = first_names(list(unhealthy), "node")
         problem = f"{where} failed the health checks ({first}: {unhealthy[first].failure_text})"
         is_down = all(is_silent(result.facts[name].node) for name in unhealthy)
-        texts.append((problem, WAY_OUT if is_down else "apply a fix, or use kubectl nodewright health retry or accept"))
+        fix = "" if result.scope.may_uninstall else "apply a fix, or "
+        texts.append((problem, WAY_OUT if is_down else f"{fix}use kubectl nodewright health retry or accept"))
     if reverted:
         first, where = min(reverted), first_names(list(reverted), "node")
         problem = f"{where} failed with the reason {Code.REVERTED.value} ({first}: {reverted[first]})"

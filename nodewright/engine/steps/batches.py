@@ -129,6 +129,7 @@ def read_batches(
         new=new.confirmed,
         rolling=spec.pacing is Pacing.ROLLING,
         revision=context.revision,
+        may_uninstall=context.scope.may_uninstall,
     )
     ledger.refresh(snapshot.maintenance, (cr.name for cr in snapshot.crs), snapshot.nodes, snapshot.journal)
     budgets = None

@@ -100,9 +100,8 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
         return facts.hold
     accept = f"kubectl nodewright health accept {name} {facts.name}"
     if state.phase is Phase.FAILED:
-        release = (
-            f"you apply a fixed version or configuration, or the checks pass on a retry. To waive them, run: {accept}"
-        )
+        fix = "" if context.scope.may_uninstall else "you apply a fixed version or configuration, or "
+        release = f"{fix}the checks pass on a retry. To waive them, run: {accept}"
         retry = f"kubectl nodewright health retry {name} {facts.name}"
         if owes_reboot(context.scope, facts):  # the checks cannot pass before the node has rebooted
             packages = context.scope.spec.packages.items()

@@ -3,6 +3,8 @@
 Only that NodeWright's own data on the node changes.
 """
 
+from collections.abc import Mapping
+
 from msgspec.structs import replace
 
 from nodewright.api import keys
@@ -41,13 +43,21 @@ def carries(own: NodeKeys, node: Node) -> bool:
 
 
 def leave(
-    own: NodeKeys, node: Node, jobs: tuple[Job, ...], *, why: str, forget_state: bool = False, is_held: bool = False
+    own: NodeKeys,
+    node: Node,
+    jobs: tuple[Job, ...],
+    *,
+    why: str,
+    forget_state: bool = False,
+    is_held: bool = False,
+    notes: Mapping[str, str | None] | None = None,
 ) -> NodePlan | None:
     """Plan the cleanup of a node, or return None if nothing is left to clean up.
 
     Unfinished Jobs are deleted first. Then the NodeWright's annotations, label, conditions and cordon are removed. With
     `forget_state`, the node state annotation is removed too if it has no entries (CHG-11), and otherwise an
     unproven node keeps its health state (OTH-4). If the node `is_held` by another controller, the cordon stays (OTH-5).
+    `notes` are the annotations for a later NodeWright of this name, and replace those changes.
     """
     unfinished = [job for job in jobs if not job.finished]
     if unfinished:
@@ -78,7 +88,8 @@ def leave(
     has_entries = bool(state := node_state.parse(shown.get(own.state))) or isinstance(state, Malformed)
     if forget_state and own.state in shown and not has_entries:
         annotations[own.state] = None
-    annotations |= unproven_annotation(own, node, keeps=forget_state and has_entries)
+    annotations |= unproven_annotation(own, node, keeps=forget_state and has_entries) | dict(notes or {})
+    annotations = {key: text for key, text in annotations.items() if text != shown.get(key)}
     record, labels = label_changes(node, annotations, {})
     annotations |= record
     labels |= {own.status: None} if own.status in node.metadata.labels else {}

@@ -243,6 +243,8 @@ def _patch(
         facts.node, annotations, _cordon_labels(scope, facts.node) if starts.takes_cordon else {}
     )
     annotations, labels = annotations | record, labels | changed
+    if own.withdrawn in node.annotations and not scope.deleting:
+        annotations[own.withdrawn] = None  # this NodeWright has taken over that rollback, or does not need it (OTH-4)
     if not annotations and not labels:
         return None
     annotations |= history_annotation(context, facts, starts, status, annotations)

@@ -28,7 +28,7 @@ from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason, until_next_pass
-from nodewright.model.withdrawn import replaces
+from nodewright.model.withdrawn import covering
 from nodewright.model.write_key import job_key
 from nodewright.workloads import configmaps
 from nodewright.workloads.interrupt_jobs import interrupt_job
@@ -218,8 +218,8 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
 def _with_undo(package: Package, entry: Entry) -> Package:
     """The agent must know which interrupt follows a host package's stage."""
     undo = undo_interrupt(entry) if package.host is not None else None
-    is_used = undo is not None and undo != package.interrupt and replaces(undo, package.interrupt)
-    return package.model_copy(update={"interrupt": undo}) if is_used else package
+    both = package.interrupt if undo is None else covering(package.interrupt, undo)
+    return package if both == package.interrupt else package.model_copy(update={"interrupt": both})
 
 
 def _is_for_another_image(data: Mapping[str, str], package: Package, entry: Entry) -> bool:

@@ -1,10 +1,11 @@
 """Checks an edit against what is installed, taking a rollback into account (ADM-18, RBK-6)."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
+from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault, entry
 from nodewright.model.objects import Node
-from nodewright.model.rollback import is_lower
+from nodewright.model.rollback import is_lower, request_of
 from nodewright.model.snapshot import CR
 from nodewright.operator.admission.uninstall_rules import Holders, update_faults
 from nodewright.words import shortened
@@ -15,6 +16,8 @@ def edit_faults(old: CR, new: CR, held: Holders, nodes: Mapping[str, Node]) -> l
     before, after = old.spec or old.legible, new.spec or new.legible
     if before is None or after is None:
         return []
+    if old.spec is None and (request := request_of(old.meta)) is not None:
+        before = _without_absent(before, request.packages, held)
     return list(_unfinished(old, new, held, nodes)) or list(update_faults(before, after, held, nodes))
 
 
@@ -33,6 +36,18 @@ def rollback_warnings(old: CR, new: CR) -> Iterator[Fault]:
         if withdrawn == edited != target:
             message = "ends its rollback, so the withdrawn version and configuration roll out again"
             yield Fault(entry("spec.packages", name), None, message)
+
+
+def _without_absent(spec: NodeWrightSpec, withdrawn: Collection[str], held: Holders) -> NodeWrightSpec:
+    """Drop the withdrawn packages that no node has, so that the way out of a lost target is admitted (OTH-4)."""
+    packages = {
+        name: package
+        for name, package in spec.packages.items()
+        if name not in withdrawn
+        or held.unreadable
+        or any(each.version == package.version for entries in held.entries.get(name, {}).values() for each in entries)
+    }
+    return spec.model_copy(update={"packages": packages})
 
 
 def _unfinished(old: CR, new: CR, held: Holders, nodes: Mapping[str, Node]) -> Iterator[Fault]:

@@ -88,10 +88,27 @@ def test_an_unconfirmed_reboot_returns_with_the_package_that_asked_for_it(edit, 
         world.run()
         world.wait(seconds)
         assert world.says("RebootNotConfirmed") == says
-    assert world.status("a") == status
+    # An `interrupt` that is added to an installed package applies to its next version (LIF-8).
+    assert (world.status("a"), world.ran("driver-1.0.0:interrupt")) == (
+        ("erroring", "aa") if edit == "replaced" else (status, "a")
+    )
     world.boot("a", "new")
     world.wait(1000)
     assert (world.status("a"), world.says("RebootNotConfirmed")) == ("complete", None)
+
+
+def test_an_unconfirmed_reboot_is_requested_again_after_a_forced_sync():
+    """GUA-4, OTH-4."""
+    world = Guarded("a")
+    world.roll(pkg=REBOOTS)
+    world.wait(500)
+    world.delete_cr()
+    world.run()
+    world.roll(pkg=REBOOTS)
+    assert (world.ran(":interrupt"), world.cordoned()) == ("aa", ["a"])
+    world.boot("a", "new")
+    world.wait(200)
+    assert (world.status("a"), world.ran("config")) == ("complete", "a")
 
 
 def test_a_late_reboot_ends_the_failure_of_an_unconfirmed_one():

@@ -151,6 +151,20 @@ def test_a_revision_keeps_its_changes_when_its_predecessor_is_applied_again():
     assert [each["changes"] for each in revisions] == [["driver 1.0.0 → 2.0.0"], ["driver 2.0.0 → 1.0.0"]]
 
 
+@pytest.mark.parametrize(
+    ("applied", "shown"), [("232", {1: "", 3: "2", 2: "3"}), ("2131", {2: "1", 3: "1", 1: "3"})], ids=str
+)
+def test_each_revision_is_compared_with_the_one_that_it_replaced(applied, shown):
+    """RBK-2."""
+    world = installed(names="a")
+    for major in applied:
+        world.plain(f"{major}.0.0")
+    revisions = world.copied().run(f"history {CR_NAME} -o json").json["revisions"]
+    assert {each["revision"]: each["changes"] for each in revisions} == {
+        number: [f"driver {old and f'{old}.0.0 → '}{number}.0.0"] for number, old in shown.items()
+    }
+
+
 @pytest.mark.parametrize(("labels", "warns"), [({}, True), ({"pool": "other"}, False)])
 @pytest.mark.parametrize("kind", ["freezes", "windows"])
 def test_the_command_warns_that_its_nodes_must_wait_for_the_calendar(kind, labels, warns):

@@ -1,23 +1,49 @@
-"""A rollback restarts what the withdrawn revision restarted."""
+"""A rollback interrupts at least as both revisions did."""
 
 import pytest
 
-from nodewright.model.effective_spec import _with_interrupt
+from nodewright.engine.node import interrupt_group
+from tests.unit.rollback.fleets import installed
+
+KINDS = {
+    "none": None,
+    "noop": {"type": "noop"},
+    "containerd": {"type": "service", "services": ["containerd"]},
+    "kubelet": {"type": "service", "services": ["kubelet"]},
+    "all": {"type": "restartAllServices"},
+}
 
 
-def package(version, services):
-    return {"version": version, "image": "pkg", "interrupt": {"type": "service", "services": services}}
+def package(change, kind, text):
+    interrupt = KINDS[kind]
+    if change == "version":
+        return {"interrupt": interrupt} if interrupt else {}
+    return {"configMap": {"a.conf": text}, "configInterrupts": {"a.conf": interrupt} if interrupt else {}}
 
 
+@pytest.mark.parametrize("how", ["rollback", "revert"])
+@pytest.mark.parametrize("change", ["version", "configuration"])
 @pytest.mark.parametrize(
-    ("target", "withdrawn", "restarted"),
+    ("target", "withdrawn", "expected"),
     [
-        (["containerd"], ["kubelet"], ["containerd", "kubelet"]),
-        (["containerd"], ["kubelet", "containerd"], ["containerd", "kubelet"]),
-        (["kubelet", "containerd"], ["containerd"], ["kubelet", "containerd"]),
+        ("none", "kubelet", ("service", "kubelet")),
+        ("noop", "kubelet", ("service", "kubelet")),
+        ("kubelet", "noop", ("service", "kubelet")),
+        ("containerd", "kubelet", ("service", "containerd", "kubelet")),
+        ("containerd", "all", ("restartAllServices", "containerd")),
+        ("all", "kubelet", ("restartAllServices", "kubelet")),
     ],
 )
-def test_a_rollback_restarts_the_services_of_both_revisions(target, withdrawn, restarted):
+def test_undoing_a_change_restarts_what_both_revisions_restart(target, withdrawn, expected, change, how, monkeypatch):
     """RBK-4: else the kubelet would keep a setting whose file has been restored."""
-    effective = _with_interrupt(package("1.0.0", target), package("2.0.0", withdrawn))
-    assert effective["interrupt"] == {"type": "service", "services": restarted}
+    good, bad = package(change, target, "a"), package(change, withdrawn, "b")
+    world, version = installed(good, "a"), "2.0.0" if change == "version" else "1.0.0"
+    world.outcomes[f"a:driver-{version}:post-interrupt"] = "fail"
+    world.plain(version, pkg=bad)
+    world.outcomes.clear()
+    merge, seen = interrupt_group.merged, []
+    monkeypatch.setattr(interrupt_group, "merged", lambda owed: seen.append(merge(owed)) or seen[-1])
+    world.started.clear()
+    world.rollback() if how == "rollback" else world.plain(pkg=good)
+    _, interrupt = seen[-1]
+    assert ((interrupt.type, *interrupt.services), world.ran(":interrupt")) == (expected, "a")
