@@ -143,6 +143,7 @@ MOVED = {
     "nodewright.engine.troubles": "nodewright.engine.node.stage_warnings",
     "nodewright.engine.unreadable": "nodewright.engine.status.unreadable",
     "nodewright.engine.waiting": "nodewright.engine.deletion.blockers",
+    "nodewright.engine.writes.permit": "nodewright.engine.disruption.permit",
     "nodewright.migration.kinds:DEFINITION": "controller_runtime.cache.optional_informer:DEFINITION",
     "nodewright.migration.kinds:Definition": "controller_runtime.cache.optional_informer:Definition",
     "nodewright.model.gate": "nodewright.model.migration_hold",

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from nodewright.api import keys
+from nodewright.model.membership import membership_by
 from nodewright.model.objects import ConfigMap, Job, Node, Pod, Taint, WorkloadPod
 from nodewright.model.pick import Pick
 
@@ -241,7 +242,7 @@ class NodePlan(msgspec.Struct, frozen=True, gc=False):
     @property
     def urgency(self) -> Urgency:
         """How early this node's writes are sent, compared with those of the other nodes in the reconcile."""
-        definite = self.pick is not None and not self.pick.is_open
+        definite = self.pick is not None and not membership_by(self.pick).holds_slot
         if self.patch is not None and (definite or self.patch.unschedulable is False):
             return Urgency.GIVES_BACK
         begins = self.creates or self.evictions or (self.patch is not None and self.patch.unschedulable)

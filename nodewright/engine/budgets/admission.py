@@ -334,7 +334,7 @@ class Admission:
         }
         for cohort in self._budgets.cohorts:
             traits = cohort.traits
-            if traits.busy and traits.may_start and (traits.coming is None or traits.coming.over):
+            if traits.busy and traits.may_start and not is_unfinished(traits.coming):
                 holds |= {name: _UNSETTLED for name in cohort.nodes if name not in self.turns}
             elif traits.may_be_new:
                 holds |= {name: _UNSETTLED for name, node in cohort.nodes.items() if self._is_unread(node)}

@@ -54,7 +54,7 @@ def counts_as_claimed(scope: Scope, ledger: Ledger, node: NodeFacts) -> bool:
     if node.own_cordon or has_begun_disruption(scope, node):
         return True
     created = (ledger.accounts[place.policy].policy.created for place in ledger.entries[node.name].site)
-    return node.pick is not None and not node.pick.over and all(seconds(node.pick.time) < seconds(c) for c in created)
+    return is_unfinished(node.pick) and all(seconds(node.pick.time) < seconds(c) for c in created)
 
 
 def claimed_from_here_on(ledger: Ledger, snapshot: Snapshot) -> frozenset[str]:

@@ -18,6 +18,7 @@ from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.rollout.review import Review
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.hooks import HookCall
+from nodewright.model.pick import is_unfinished
 from nodewright.model.reason import Reason
 from nodewright.model.snapshot import Snapshot
 
@@ -169,7 +170,7 @@ def is_status_in_flight(situation: Situation) -> bool:
 
     This happens after a constraint has briefly blocked the node. A batch that is formed now would miss that node.
     """
-    written = (situation.facts.get(name) for name, pick in situation.snapshot.busy.items() if not pick or pick.over)
+    written = (situation.facts.get(name) for name, pick in situation.snapshot.busy.items() if not is_unfinished(pick))
     return any(
         node is not None and node.startable and node.outcome is None and node.last_status != Status.WAITING
         for node in written

@@ -15,7 +15,7 @@ from nodewright.engine.node.reboots import follow_reboots
 from nodewright.engine.node.recording import record as evidence_recorded
 from nodewright.engine.node.stage_warnings import StageWarning, not_deleted
 from nodewright.engine.node.unresponsive import is_ready
-from nodewright.engine.rollout.membership import membership_by
+from nodewright.engine.rollout.membership import membership_after_leaving
 from nodewright.engine.rollout.rollout_state import is_published, is_void
 from nodewright.engine.writes.config_updates import unwritable
 from nodewright.engine.writes.confirmations import release_plan
@@ -85,10 +85,10 @@ def _slots(cache: NodeCache, snapshot: Snapshot, rebooting: Container[str]) -> C
         if name in rebooting and (stored := _pick(cache.scope, record)) is not None:
             held[stored.compartment] += record.node.metadata.labels.get(keys.IGNORE_LABEL) != "true"
             continue
-        if pick is None or not membership_by(pick).holds_slot or name in refused or not is_ready(record.node):
-            continue
         is_cordoned = record.node.metadata.annotations.get(cache.scope.keys.cordon) == "true"
-        if name in snapshot.busy or is_cordoned or any(not job.finished for job in _own_jobs(snapshot, record)):
+        works = name in snapshot.busy or is_cordoned or any(not job.finished for job in _own_jobs(snapshot, record))
+        is_reachable = name not in refused and is_ready(record.node)
+        if pick and membership_after_leaving(pick, is_at_work=works, is_reachable=is_reachable).holds_slot:
             held[pick.compartment] += 1
     return held
 

@@ -15,6 +15,7 @@ import msgspec
 from nodewright.api import keys
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.tolerations import NO_EXECUTE
+from nodewright.engine.disruption.permit import may_cordon_instead
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.never_served import is_untouched
 from nodewright.engine.rollout.predecessors import is_deleting, is_disabled, is_soaking, selects
@@ -177,6 +178,7 @@ class RuntimeRequired:
     def _opened(self, plan: NodePlan, held: tuple[Taint, ...]) -> NodePlan:
         """Return the plan with the taint removed, and with a cordon if `runtimeRequiredCordonAfter` is set (RTR-4)."""
         after = any(spec.runtime_required_cordon_after for _, spec in self._of(plan.node))
+        after = after and may_cordon_instead(plan.node, held)
         marks: dict[str, str | None] = {keys.RUNTIME_REQUIRED_CORDON: _MARK} if after else {}
         if keys.NEW_NODE in plan.node.metadata.annotations:
             marks[keys.NEW_NODE] = None

@@ -14,7 +14,7 @@ from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.cohorts import Cohorts, Need
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.members import awaits_interrupt, has_canary_left
-from nodewright.engine.rollout.membership import Membership
+from nodewright.engine.rollout.membership import Membership, membership_by
 from nodewright.engine.rollout.review import waits_to_start
 from nodewright.engine.writes.context import Context
 from nodewright.model.health import Phase
@@ -141,7 +141,7 @@ def _finished(record: HealthRecord, cohorts: Cohorts) -> dict[str, int]:
     running = {
         (pick.compartment, (pick.rollout, pick.batch))
         for cohort in cohorts
-        if (pick := cohort.traits.pick) is not None and pick.is_open and not (pick.new or pick.retry)
+        if (pick := cohort.traits.pick) is not None and membership_by(pick).holds_slot and not (pick.new or pick.retry)
         if cohort.traits.membership.holds_slot and cohort.traits.membership is not Membership.LEAVING
     }
     return {name: each.count - ((name, each.last) in running) for name, each in record.batches.items()}

@@ -21,6 +21,7 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.version_changes import first_entry, only_due
 from nodewright.model.node_state import Entry, NodeState, Stage, State
 from nodewright.model.objects import Job
+from nodewright.model.pick import is_unfinished
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +96,7 @@ def _rebooted(scope: Scope, facts: NodeFacts, then: str, jobs: Iterable[Job]) ->
         entry.boot_id == then for entry in facts.entries.values()
     )
     entries = _reset(scope, facts.entries, then if own or caused_by(jobs, then) else "")
-    if not entries and facts.pick is not None and not facts.pick.over:
+    if not entries and is_unfinished(facts.pick):
         entries = _due_first(scope)
     return msgspec.structs.replace(
         facts,

@@ -39,6 +39,7 @@ from nodewright.engine.node.unproven import barred, half_done, hold_on, is_unpro
 from nodewright.engine.node.unresponsive import find_unresponsive, is_ready, is_silent
 from nodewright.model import node_state, pick
 from nodewright.model.health import NodeHealth, Phase, health_of
+from nodewright.model.membership import membership_by
 from nodewright.model.node_state import Entry, Malformed, NodeState, State
 from nodewright.model.objects import Node, Taint
 from nodewright.model.pick import Pick, is_unfinished
@@ -209,7 +210,7 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
         if facts.is_blocked and facts.unproven and facts.is_member and not (facts.ignored or facts.unfinished):
             if health.phase is Phase.FAILED:
                 outcome = Outcome.ERRORING
-            elif facts.unavailable and facts.pick and facts.pick.is_open and not facts.has_notice:
+            elif facts.unavailable and membership_by(facts.pick).holds_slot and not facts.has_notice:
                 outcome = None  # its batch waits until the obstacle is gone or has failed the node (GUA-1)
         return msgspec.structs.replace(facts, health=health, cordon_needed=needed, outcome=outcome)
     passed, failed = health.phase is Phase.PASSED, health.phase is Phase.FAILED

@@ -11,7 +11,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.model.health import Failure, NodeHealth, Phase, health_of
 from nodewright.model.objects import Job, Node
-from nodewright.model.pick import Pick
+from nodewright.model.pick import Pick, is_unfinished
 
 _STATE_LOST = Failure("state", "the node had failed, and its health annotation was removed or damaged")
 
@@ -28,7 +28,7 @@ def follow_packages(scope: Scope, node: Node, pick: Pick | None, *, done: bool, 
         return stored
     if stored is not None:
         return stored.entering(Phase.VERIFYING) if stored.phase is Phase.CHANGING else stored
-    if pick is None or pick.over or not begun:
+    if not is_unfinished(pick) or not begun:
         return None  # it was complete before `health` was set
     # The pick shows that the node is still in its batch, so removing the annotation releases nothing (HLT-7a).
     if pick.has_failed:

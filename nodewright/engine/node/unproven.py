@@ -12,7 +12,7 @@ from nodewright.model.health import NodeHealth, Phase, health_of
 from nodewright.model.neighbours import NO_NEIGHBOURS, NOTICE_TAINTS, Neighbours
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Node
-from nodewright.model.pick import Pick, pick_of
+from nodewright.model.pick import Pick, is_unfinished, pick_of
 from nodewright.model.reason import Code, Reason
 
 REMOVAL_TAINTS: Final = NOTICE_TAINTS
@@ -30,7 +30,7 @@ def is_unproven(pick: Pick | None, health: NodeHealth | None, *, half_done: bool
     """
     if health is not None and (health.phase is not Phase.CHANGING or health.packages or health.unverified):
         return health.phase is not Phase.PASSED
-    return pick is not None and not pick.over and (pick.changed or half_done)
+    return is_unfinished(pick) and (pick.changed or half_done)
 
 
 def half_done(scope: Scope, entries: Iterable[Entry]) -> set[str]:

@@ -20,7 +20,7 @@ from nodewright.engine.rollout.cohorts import PREFERENCE, Cohort
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
-from nodewright.engine.rollout.membership import Membership
+from nodewright.engine.rollout.membership import Membership, membership_by
 from nodewright.engine.rollout.round import Result, Round
 from nodewright.engine.rollout.slots import Slots, can_stop
 from nodewright.model.pick import Pick, after, is_unfinished
@@ -394,7 +394,7 @@ def _definite(node: NodeFacts, common: Round, compartment: str, batch: int) -> D
     if node.pick is None:
         return Decision(Role.DEFINITE)
     pick = node.pick
-    is_news = not pick.outcome or node.outcome is Outcome.COMPLETE
+    is_news = membership_by(pick) is not Membership.STOPPED or node.outcome is Outcome.COMPLETE
     if is_news and pick.rollout != common.rollout and not common.frozen:
         pick = msgspec.structs.replace(pick, rollout=common.rollout, batch=batch, compartment=compartment)
     return definite_decision(node, pick)

@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from nodewright.api.deployment_policy import Compartment as PolicyCompartment
 from nodewright.api.deployment_policy import DeploymentPolicySpec, FixedStrategy, StrategyKind
 from nodewright.api.nodewright import NodeWrightSpec
-from nodewright.engine.node.facts import NodeFacts, Outcome
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.batch_size import BatchState, ceiling
 from nodewright.engine.rollout.cohorts import Cohort, Traits
-from nodewright.engine.rollout.membership import membership_by
+from nodewright.engine.rollout.membership import counts_in_its_batch
+from nodewright.model.membership import has_completed
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import Policy
@@ -164,8 +165,8 @@ def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> Batch
     for cohort in members:
         pick = cohort.traits.pick
         if pick is not None and pick.rollout == rollout:
-            completed += len(cohort.nodes) * pick.completed
-            failed += len(cohort.nodes) * (pick.has_failed and not pick.completed)
+            completed += len(cohort.nodes) * has_completed(pick)
+            failed += len(cohort.nodes) * (pick.has_failed and not has_completed(pick))
     if completed == state.completed_nodes and failed == state.failed_nodes:
         return state
     return replace(state, completed_nodes=completed, failed_nodes=failed)
@@ -192,10 +193,5 @@ def homes(
 
 
 def _belongs_to_its_pick(node: Traits, pick: Pick, state: BatchState, rollout: int) -> bool:
-    if not (node.busy or pick.over or node.involved):
-        return False  # the pick is void (ROL-13)
-    if pick.outcome == "blocked" or (node.outcome is Outcome.BLOCKED and not node.busy):
-        return False  # it counts in no batch, so it would wait forever for an evaluation
-    if membership_by(pick).holds_slot and (node.busy or node.outcome is None):
-        return True
-    return pick.rollout == rollout and pick.batch == state.current_batch and not state.evaluated
+    is_pending = pick.rollout == rollout and pick.batch == state.current_batch and not state.evaluated
+    return counts_in_its_batch(pick, node.outcome, busy=node.busy, involved=node.involved, is_pending=is_pending)

@@ -16,6 +16,7 @@ from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.rollout.membership import Membership
+from nodewright.model.membership import is_leaving, is_parked
 from nodewright.model.reason import INDEFINITE, Code, Reason
 
 _LEAVES: Final = Reason(
@@ -36,7 +37,7 @@ def with_returns(
 
     This also handles the nodes that began to leave or pause in a previous reconcile.
     """
-    marked = (each for each in cohorts if (pick := each.traits.pick) and (pick.returned or pick.parked))
+    marked = (each for each in cohorts if is_leaving(each.traits.pick) or is_parked(each.traits.pick))
     denied = {
         name: reason
         for cohort in cohorts
@@ -51,9 +52,9 @@ def with_returns(
         if name in busy or node.ignored or node.malformed is not None or (node.hold and node.own_cordon):
             continue
         pick = decision.pick or node.pick
-        if name in give_back or (pick is not None and pick.returned and not pick.over and node.outcome is None):
+        if name in give_back or (is_leaving(pick) and node.outcome is None):
             changed[name] = _given_back(node, decision, give_back.get(name, _LEAVES))
-        elif pick is not None and pick.parked and decision.role is Role.ACTIVE:
+        elif pick is not None and is_parked(pick) and decision.role is Role.ACTIVE:
             changed[name] = structs.replace(decision, pick=structs.replace(pick, parked=False))
         elif pick is not None and name in parked:
             changed[name] = structs.replace(decision, pick=structs.replace(pick, parked=True))
@@ -66,7 +67,8 @@ def _given_back(node: NodeFacts, decision: Decision, reason: Reason) -> Decision
     pick = decision.pick or node.pick
     if pick is not None and not node.unfinished and node.cordon_begun and pick.changed:
         # It is half changed, so it keeps its order and resumes before other nodes start.
-        stopped = structs.replace(pick, outcome=pick.outcome or "blocked", returned=False, parked=False, claim=None)
+        outcome = "erroring" if pick.has_failed else "blocked"
+        stopped = structs.replace(pick, outcome=outcome, returned=False, parked=False, claim=None)
         return Decision(Role.WAITING, stopped, reason, gives_back=True)
     if pick is None or not node.unfinished:
         return Decision(Role.WAITING, None, reason, gives_back=True)

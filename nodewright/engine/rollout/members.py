@@ -10,6 +10,7 @@ from operator import attrgetter
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.cohorts import Cohort, Need
 from nodewright.engine.rollout.membership import Membership, membership_by
+from nodewright.model.membership import has_completed
 from nodewright.model.pick import Pick, is_unfinished
 
 
@@ -78,7 +79,7 @@ def sort_members(cohorts: Iterable[Cohort], batch: CurrentBatch, *, grows: bool 
         traits, pick, count = cohort.traits, cohort.traits.pick, len(cohort.nodes)
         members.complete += count * (traits.outcome is Outcome.COMPLETE)
         members.erroring += count * (traits.outcome is Outcome.ERRORING)
-        if pick is not None and pick.over and batch.has(pick) and not traits.busy:
+        if pick is not None and has_completed(pick) and batch.has(pick) and not traits.busy:
             proves_nothing = (needs_canary and not traits.is_canary) or (needs_interrupt and traits.was_spared)
             members.succeeded += count * (traits.outcome is not Outcome.COMPLETE or not proves_nothing)
         (_sort_busy if traits.busy else _sort)(members, cohort, batch)

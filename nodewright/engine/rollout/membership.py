@@ -3,42 +3,12 @@
 The state is derived after reboots, drains and health checks have been applied to the facts, and is never stored.
 """
 
-from enum import Enum, auto
-
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.model.health import Phase
+from nodewright.model.membership import Membership, has_completed, is_blocked_in, membership_by
 from nodewright.model.pick import Pick
 
-
-class Membership(Enum):
-    """The states of a node, with what each one allows.
-
-    - `holds_slot`: the node counts as in progress against the size of its batch.
-    - `may_continue`: its admission is current, so a constraint that only holds new starts does not hold it.
-    - `keeps_batch_open`: its batch is not evaluated yet.
-
-    A node without a slot still counts against the budget while it is out of service; see `out_of_service`.
-    """
-
-    # fmt: off
-    #                     holds_slot  may_continue  keeps_batch_open
-    NONE        = auto(), False,      False,        False  # in no batch
-    ADOPTED     = auto(), True,       True,         True   # has a Job, a cordon or running checks, but no pick
-    ACTIVE      = auto(), True,       True,         True
-    READMITTING = auto(), True,       False,        True   # in service, and its next step is a cordon (GUA-2)
-    SOAKING     = auto(), True,       True,         True
-    PARKED      = auto(), True,       True,         True   # cordoned; drains in the next window (WIN-4)
-    LEAVING     = auto(), True,       False,        True   # returned to service; its last Job is ending (WIN-4)
-    ENDING      = auto(), False,      True,         True   # has an outcome that its pick does not show yet
-    STOPPED     = auto(), False,      False,        False  # failed or blocked
-    RESUMING    = auto(), False,      False,        False  # was stopped, and has work again (ROL-10a)
-    DONE        = auto(), False,      False,        False
-    # fmt: on
-
-    def __init__(self, _number: int, holds_slot: bool, may_continue: bool, keeps_batch_open: bool) -> None:
-        self.holds_slot = holds_slot
-        self.may_continue = may_continue
-        self.keeps_batch_open = keeps_batch_open
+__all__ = ["Membership", "counts_in_its_batch", "membership_after_leaving", "membership_by", "membership_of"]
 
 
 def membership_of(node: NodeFacts) -> Membership:
@@ -61,14 +31,25 @@ def membership_of(node: NodeFacts) -> Membership:
     return Membership.PARKED if pick.parked else Membership.ACTIVE
 
 
-def membership_by(pick: Pick | None) -> Membership:
-    """Return the state that a pick shows by itself: for a write in flight, or for a node that is not selected."""
-    if pick is None:
+def membership_after_leaving(pick: Pick | None, *, is_at_work: bool, is_reachable: bool) -> Membership:
+    """Return the state of a node that is no longer selected (ROL-1).
+
+    It `is_at_work` while it has a Job, the cordon or a write in flight. One that is not Ready or cannot be written may
+    stay so, and holds no slot.
+    """
+    state = membership_by(pick)
+    if not state.holds_slot or not is_at_work:
         return Membership.NONE
-    if pick.completed:
-        return Membership.DONE
-    if pick.outcome:
-        return Membership.STOPPED
-    if pick.returned:
-        return Membership.LEAVING
-    return Membership.PARKED if pick.parked else Membership.ACTIVE
+    return Membership.LEAVING if is_reachable else Membership.STOPPED
+
+
+def counts_in_its_batch(pick: Pick, outcome: Outcome | None, *, busy: bool, involved: bool, is_pending: bool) -> bool:
+    """Whether a relabelled node still belongs to the compartment that its pick names (ROL-12).
+
+    `is_pending` says that the pick's batch is that compartment's current one, and has not been evaluated.
+    """
+    if not (busy or has_completed(pick) or involved):
+        return False  # the pick is void (ROL-13)
+    if is_blocked_in(pick) or (outcome is Outcome.BLOCKED and not busy):
+        return False  # it counts in no batch, so it would wait forever for an evaluation
+    return is_pending or (membership_by(pick).holds_slot and (busy or outcome is None))

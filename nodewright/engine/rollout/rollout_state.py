@@ -11,7 +11,7 @@ from typing import Any
 
 from nodewright.engine.node.facts import Outcome
 from nodewright.engine.rollout.cohorts import Cohort
-from nodewright.model.pick import Pick, after, is_possible
+from nodewright.model.pick import Pick, after, is_possible, is_unfinished
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ def read_rollout(
     live = [
         cohort.highest_order
         for p, cohort in picks
-        if not p.over
+        if is_unfinished(p)
         and (cohort.traits.involved or cohort.traits.busy)
         and cohort.traits.outcome is not Outcome.COMPLETE
     ]

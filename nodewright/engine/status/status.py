@@ -21,7 +21,7 @@ from nodewright.engine.status.conditions import (
 from nodewright.engine.status.cr_conditions import wanted_conditions
 from nodewright.engine.status.pass_result import CompartmentResult, PassResult
 from nodewright.model.outcome import Mode, NodeOutcome
-from nodewright.model.pick import Pick
+from nodewright.model.pick import Pick, is_unfinished
 from nodewright.model.plan import MAX_BYTES
 from nodewright.model.reason import Code
 
@@ -168,7 +168,7 @@ def _picks(result: PassResult, outcomes: Iterable[tuple[str, NodeOutcome]]) -> d
         pick = outcome.plan.pick
         if outcome.reason is not None and outcome.reason.code is unwritten:
             pick = result.facts[name].pick if result.facts[name].involved else None
-        if pick is not None and not pick.completed:
+        if is_unfinished(pick):
             picks[name] = pick
     return picks
 

@@ -22,6 +22,7 @@ from nodewright.engine.rollout.rollout_state import last_rollout
 from nodewright.engine.writes.config_updates import config_targets, unwritable
 from nodewright.engine.writes.context import Context, mode_of
 from nodewright.engine.writes.leaving import carries
+from nodewright.model.membership import membership_by
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Reason
 from nodewright.model.snapshot import Snapshot
@@ -212,7 +213,7 @@ def _set_aside(facts: Mapping[str, NodeFacts], snapshot: Snapshot, cache: NodeCa
             continue
         # The checksum makes a mark expire once the node's state has been written again.
         state = item.node.metadata.annotations.get(keys.node_state_key(snapshot.cr.name), "")
-        mark = f"{name}/{zlib.crc32(state.encode()):08x}" if item.pick.is_open else ""
+        mark = f"{name}/{zlib.crc32(state.encode()):08x}" if membership_by(item.pick).holds_slot else ""
         if name in rejected or mark in overtaken:
             late[name] = msgspec.structs.replace(item, set_aside=True, aside_as=mark)
     return {**facts, **late} if late else facts

@@ -15,6 +15,7 @@ from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.steps.auxiliary import AuxiliaryWrites, by_node, deletions
 from nodewright.engine.writes.context import retry_after
 from nodewright.model import pull
+from nodewright.model.membership import membership_by
 from nodewright.model.node_plan import JobCreate, NodePatch, NodePlan
 from nodewright.model.reason import Code
 from nodewright.model.write_key import job_key, node_key
@@ -64,7 +65,7 @@ def _left_behind(situation: Situation, pulls: Pulls, decided: Decided) -> Iterat
             if topology.key in (labels := node.node.metadata.labels) and policy.selects(labels)
         }
         picks = ((name, decided.decisions[name].pick or situation.facts[name].pick) for name in domains)
-        started = {domains[name] for name, pick in picks if pick is not None and pick.is_open and pick.claim}
+        started = {domains[name] for name, pick in picks if pick and pick.claim and membership_by(pick).holds_slot}
         for name, each in sorted(pulls.nodes.items()):
             if each.failure and domains.get(name) in started:
                 text = (

@@ -8,6 +8,7 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.engine.disruption.gate import Gate
+from nodewright.engine.disruption.permit import is_undrained, may_resume
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict, has_not_begun
 from nodewright.engine.node.facts import NodeFacts
@@ -18,7 +19,6 @@ from nodewright.engine.node.stage_warnings import needs_fresh_job, nudge_at
 from nodewright.engine.node.stale_jobs import backs_off, by_package_label, is_stale
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.writes.context import Context
-from nodewright.engine.writes.permit import is_undrained, may_resume
 from nodewright.engine.writes.stage_events import reboot_events
 from nodewright.model.node_plan import JobDelete, JobLogs, JobMark, JobNudge, JobSuspend, JobVerdict, NodePlan
 from nodewright.model.outcome import Mode

@@ -18,14 +18,14 @@ from nodewright.engine.rollout.out_of_service import blocks_until
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.starts import Starts
 from nodewright.model.health import Phase
-from nodewright.model.pick import Pick
+from nodewright.model.pick import Pick, is_unfinished
 from nodewright.model.times import rfc3339
 
 
 def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: Starts, wakes: list[float]) -> Decision:
     """Return the decision with its pick brought up to date. Add the pick's deadlines to `wakes`."""
     before = decision.pick or (facts.pick if facts.is_member and not decision.gives_back else None)
-    if before is None or before.over or facts.malformed is not None or facts.rebooted:
+    if not is_unfinished(before) or facts.malformed is not None or facts.rebooted:
         return decision
     scope, now = context.scope, context.now
     started = {entry.name for entry in starts.entries.values() if entry.run}

@@ -12,6 +12,7 @@ from nodewright.engine.disruption.cordon import takes
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.disruption.drain_reason import why_drain, with_taint_hint
 from nodewright.engine.disruption.gate import Gate
+from nodewright.engine.disruption.permit import is_permitted, is_undrained
 from nodewright.engine.node.confirmations import starting
 from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
@@ -22,7 +23,6 @@ from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.version_changes import only_due, restarted
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.context import Context, retry_after
-from nodewright.engine.writes.permit import is_permitted, is_undrained
 from nodewright.model.node_plan import JobCreate, PodEviction
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node

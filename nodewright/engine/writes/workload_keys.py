@@ -21,7 +21,7 @@ def workload_annotations(
     is_protected = False
     if scope.spec.workloads.protect_from_autoscalers:
         after = pick.parse(patched.get(scope.keys.pick, shown.get(scope.keys.pick)))
-        is_protected = after is not None and not after.over
+        is_protected = pick.is_unfinished(after)
     if facts.health is not None and not facts.ignored and not is_protected:
         # A drain has emptied the node, so an autoscaler would remove it before it has proven anything (OTH-3).
         state = health.parse(patched.get(scope.keys.health, shown.get(scope.keys.health)))

@@ -9,6 +9,7 @@ from typing import Final
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, is_held, selects, sort_key
+from nodewright.model.membership import has_completed
 from nodewright.model.objects import Node
 from nodewright.model.pick import pick_of
 from nodewright.model.snapshot import CR
@@ -63,7 +64,7 @@ def _is_idle(cr: CR, node: Node) -> bool:
     spec, pick = cr.spec, pick_of(cr.name, node)
     if spec is None or is_deleting(cr) or spec.runtime_required or cr.published.get("nodeBootIds"):
         return False
-    return (pick is None or (pick.over and not pick.unconfirmed)) and not any(
+    return (pick is None or (has_completed(pick) and not pick.unconfirmed)) and not any(
         each.drift_detection for each in spec.packages.values()
     )
 

@@ -1,15 +1,30 @@
 """The one gate before every stage, cordon, eviction and interrupt (GUA-2).
 
-`plan_starts` plans these, and `suspends` resumes Jobs; both ask here first. The cordon of RTR-4 needs no admission,
-because it replaces a taint on a node that is not serving.
+`plan_starts` plans these, `suspends` resumes Jobs, and `RuntimeRequired` replaces a taint with a cordon. All ask here.
 """
+
+from collections.abc import Collection
+from typing import Protocol
 
 from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.job_views import JobView
 from nodewright.engine.rollout.decision import Decision, Role
-from nodewright.engine.writes.context import Context
+from nodewright.model.objects import Node, Taint
 from nodewright.model.outcome import Mode
+from nodewright.model.snapshot import Snapshot
+
+
+class Context(Protocol):
+    """What the gate reads of a reconcile."""
+
+    @property
+    def mode(self) -> Mode:
+        """Whether the NodeWright runs, is paused or is disabled."""
+
+    @property
+    def snapshot(self) -> Snapshot:
+        """The cluster."""
 
 
 def is_permitted(context: Context, facts: NodeFacts, decision: Decision) -> bool:
@@ -23,6 +38,11 @@ def is_permitted(context: Context, facts: NodeFacts, decision: Decision) -> bool
     if facts.ignored or facts.is_blocked or facts.malformed is not None:
         return False
     return not facts.asks_to_cordon or (decision.admitted and _has_claim(context, facts, decision))
+
+
+def may_cordon_instead(node: Node, removed: Collection[Taint]) -> bool:
+    """Whether a cordon needs no admission, because its patch removes a taint that kept the node closed (RTR-4)."""
+    return any(each in node.spec.taints for each in removed)
 
 
 def may_resume(context: Context, gate: Gate) -> bool:
