@@ -21,6 +21,7 @@ from nodewright.model.health import Phase, health_of
 from nodewright.model.node_history import changes_of
 from nodewright.model.node_state import Malformed, State
 from nodewright.model.objects import Job, Node
+from nodewright.model.pick import is_unfinished
 from nodewright.model.reason import INDEFINITE, Code, Reason
 from nodewright.model.snapshot import CR, Snapshot
 from nodewright.model.wait import wait_of
@@ -116,7 +117,7 @@ def _has_passed(cr: str, spec: NodeWrightSpec, node: Node) -> bool:
     if (health := health_of(cr, node)) is not None:
         return health.phase is Phase.PASSED
     own = pick.parse(node.metadata.annotations.get(keys.pick_key(cr)))
-    return own is None or own.over or keys.node_state_key(cr) not in node.metadata.annotations
+    return not is_unfinished(own) or keys.node_state_key(cr) not in node.metadata.annotations
 
 
 def _has_packages(cr: str, spec: NodeWrightSpec, node: Node) -> bool:

@@ -88,8 +88,8 @@ def leave(
     has_entries = bool(state := node_state.parse(shown.get(own.state))) or isinstance(state, Malformed)
     if forget_state and own.state in shown and not has_entries:
         annotations[own.state] = None
-    annotations |= unproven_annotation(own, node, keeps=forget_state and has_entries) | dict(notes or {})
-    annotations = {key: text for key, text in annotations.items() if text != shown.get(key)}
+    left = unproven_annotation(own, node, keeps=forget_state and has_entries) | dict(notes or {})
+    annotations |= {key: text for key, text in left.items() if text != shown.get(key)}
     record, labels = label_changes(node, annotations, {})
     annotations |= record
     labels |= {own.status: None} if own.status in node.metadata.labels else {}

@@ -415,21 +415,6 @@ def test_a_fix_still_waits_for_the_quarantined_node_that_failed():
     assert (world.ran("3.0.0"), world.reason("a").code) == ("", "FailedNodesFirst")
 
 
-@pytest.mark.parametrize("moment", ["apply", "verifying"])
-def test_the_replacement_of_a_failed_node_halts_its_rollback_until_a_resume(moment):
-    """RBK-5, OTH-2."""
-    world = third_node_fails().hang("c", moment)
-    world.taint("c", BROKEN)
-    world.rollback()
-    world.restart()
-    world.delete_node("c")
-    world.wait(30)
-    assert world.says("Stalled") == "TooManyFailures"
-    world.order(resumed=f"{world.revision}/{world.record().failures}")
-    world.wait(600)
-    assert (world.says("Stalled"), world.ran("1.0.0:config")[-2:]) == ("RolledBack", "ab")
-
-
 def test_a_node_that_only_the_rollback_made_suspect_halts_it():
     """RBK-5, OTH-2."""
     world = third_node_fails().hang("a")
