@@ -47,6 +47,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, weakref=True):
     undo_interrupt: msgspec.Raw | None = None  # the interrupt of a withdrawn change that this entry undoes (RBK-4)
     unconfirmed: str = ""  # identifies a change that the host reverts unless a pod confirms it (RVT-3)
     reverted: str = ""  # what the host has reverted, and why (RVT-6)
+    companions: tuple[str, ...] = ()  # `name=digest` of the packages that the host reverts together with it (RVT-6)
 
     @property
     def key(self) -> str:
@@ -101,6 +102,7 @@ _KNOWN = frozenset({
     "name", "version", "image", "stage", "state", "restarts", "containerSHA", "interruptPending", "run", "generation",
     "configKeys", "uninstallInterrupt", "beforeUninstall", "config", "bootId", "upgradePending", "rerunId",
     "forceSteps", "beforeConfig", "interruptNeeded", "repairExcept", "undoInterrupt", "unconfirmed", "reverted",
+    "companions",
 })  # fmt: skip
 _PROGRESS: Final = (
     "stage",
@@ -194,6 +196,7 @@ def _parse_entry(key: str, raw: msgspec.Raw) -> Entry | Malformed:
             repair_except=_texts(known, "repairExcept") if "repairExcept" in known else None,
             unconfirmed=_text(known, "unconfirmed"),
             reverted=_text(known, "reverted"),
+            companions=_texts(known, "companions"),
             undo_interrupt=fields["undoInterrupt"] if "undoInterrupt" in known else None,
             other=tuple((k, bytes(v)) for k, v in fields.items() if k not in _KNOWN),
         )
@@ -277,6 +280,8 @@ def to_fields(entry: Entry) -> dict[str, object]:
         fields["unconfirmed"] = entry.unconfirmed
     if entry.reverted:
         fields["reverted"] = entry.reverted
+    if entry.companions:
+        fields["companions"] = list(entry.companions)
     if entry.undo_interrupt is not None:
         fields["undoInterrupt"] = entry.undo_interrupt
     for key, raw in entry.other:

@@ -16,8 +16,8 @@ from nodewright.model.rollback import generation_of
 def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force: bool) -> list[Entry]:
     """Return the entries to keep for a package that is rerun from the beginning. Usually there are none.
 
-    An entry is kept in three cases, because the operator would otherwise lose information: an upgrade is unfinished,
-    the user passed `--force`, or a package with `uninstall.enabled` is installed on the host.
+    An entry is kept in four cases, because the operator would otherwise lose information: an upgrade is unfinished,
+    the user passed `--force`, a package with `uninstall.enabled` is installed, or a change is unconfirmed (RVT-3).
     """
     if reverted := [entry for entry in entries if entry.is_reverted and entry.stage.is_uninstall]:
         return [msgspec.structs.replace(each, state=State.IN_PROGRESS, run="") for each in reverted]  # RVT-7
@@ -32,7 +32,8 @@ def from_beginning(known: Known, name: str, entries: Collection[Entry], *, force
     if _needs_upgrade(current):
         stage = unfinished_stage(current) or Stage.UPGRADE
         return [*older, _restarted(known, current, stage, force=force)]
-    return [_restarted(known, current, Stage.APPLY, force=force)] if force or package.uninstall.enabled else []
+    is_kept = force or package.uninstall.enabled or current.unconfirmed
+    return [_restarted(known, current, Stage.APPLY, force=force)] if is_kept else []
 
 
 def from_stage(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from nodewright.api.nodewright import Package
+from nodewright.engine.node.companions import companions_at_revert, companions_at_start, has_edited_companion
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.job_views import JobView, NodeJobs, described
@@ -55,12 +56,15 @@ class Confirmed(NamedTuple):
     ended: tuple[Ended, ...] = ()
 
 
-def starting(entry: Entry, package: Package) -> Entry:
+def starting(entry: Entry, package: Package, scope: Scope | None = None) -> Entry:
     """Return an entry whose stage starts. An edit joins a change that is still unconfirmed."""
-    change = entry.unconfirmed
+    change, companions = entry.unconfirmed, entry.companions
     if entry.stage in _WRITES:
         change = change or entry.run if package.revert_after_seconds else ""
-    return replace(entry, unconfirmed=change, reverted="") if change != entry.unconfirmed or entry.reverted else entry
+        companions = companions_at_start(scope, entry.name) if change and scope is not None else ()
+    if (change, companions, "") == (entry.unconfirmed, entry.companions, entry.reverted):
+        return entry
+    return replace(entry, unconfirmed=change, reverted="", companions=companions)
 
 
 def follow_confirmations(
@@ -78,10 +82,11 @@ def follow_confirmations(
         if entry.is_reverted:
             entry = _after_edit(scope, entry)
         elif entry.unconfirmed and _has_written(entry) and (message := revert_message(view) or revert_message(own)):
-            entry = _reverted(scope, entry, message)
+            entry = replace(_reverted(scope, entry, message), companions=companions_at_revert(scope, entry, state))
             ended.append(Ended(entry.name, entry.version, entry.stage, succeeded=False, reverted=message))
         elif wanted is not None and wanted.mode != HOLD and (is_answered or _has_confirmed(entry, view)):
-            entry = _released(entry) if wanted.mode == RELEASE else replace(entry, unconfirmed="")
+            entry = replace(entry, unconfirmed="", companions=())
+            entry = _released(entry) if wanted.mode == RELEASE else entry
         elif wanted is not None and view is not None and not is_answered and _waits_for(wanted, view):
             waiting.append(_shown_as_running(view))
         entries[key] = entry
@@ -212,8 +217,7 @@ def _reverted(scope: Scope, entry: Entry, message: str) -> Entry:
 
 
 def _released(entry: Entry) -> Entry:
-    """Return an entry without its protection. The host has undone a change that awaited its interrupt."""
-    entry = replace(entry, unconfirmed="")
+    """Return an entry whose protection has ended. The host has undone a change that awaited its interrupt."""
     is_owed = entry.interrupt_pending or bool(entry.config_keys) or entry.undo_interrupt is not None
     if (entry.stage is Stage.CONFIG and is_owed) or (
         entry.stage is Stage.INTERRUPT and entry.state is not State.COMPLETE
@@ -224,9 +228,14 @@ def _released(entry: Entry) -> Entry:
 
 
 def _after_edit(scope: Scope, entry: Entry) -> Entry:
-    """Run a reverted package again if its `env`, resources or agent have changed. Other edits have their own rules."""
+    """Run a reverted package again if its `env`, resources or agent have changed, or a companion has.
+
+    Other edits have their own rules.
+    """
     package = scope.spec.packages.get(entry.name)
-    if package is None or package.version != entry.version or entry.run == _run_of(scope, entry):
+    if package is None or package.version != entry.version:
+        return entry
+    if entry.run == _run_of(scope, entry) and not has_edited_companion(scope, entry):
         return entry
     again = replace(entry, state=State.IN_PROGRESS, run="", restarts=0, generation=scope.generation)
     if entry.stage.is_uninstall:

@@ -27,6 +27,7 @@ from nodewright.model.node_plan import JobCreate, PodEviction
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.outcome import Mode
+from nodewright.model.pick import is_unfinished
 from nodewright.model.reason import Code, Reason, until_next_pass
 from nodewright.model.withdrawn import covering
 from nodewright.model.write_key import job_key
@@ -96,7 +97,7 @@ def owed_after_reset(facts: NodeFacts, decision: Decision) -> dict[str, Entry]:
     No placeholder is written while a Job is running, because the new entry would adopt that Job.
     """
     place = decision.pick or facts.pick
-    if place is None or place.over or facts.entries:
+    if not is_unfinished(place) or facts.entries:
         return {}
     if not all(view.job.finished or view.terminating for view in facts.jobs.own):
         return {}
@@ -194,7 +195,7 @@ def _start_stage(context: Context, node: Node, package_facts: PackageFacts, orde
         generation=generation,
         config=configmaps.config_digest(data),
     )
-    starts.entries[entry.key] = entry = starting(entry, package)
+    starts.entries[entry.key] = entry = starting(entry, package, context.scope)
     body = stage_job(
         cr=context.cr,
         package_name=package_facts.name,

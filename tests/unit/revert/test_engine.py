@@ -1,12 +1,14 @@
 """Which Jobs the engine plans for an unconfirmed or reverted change."""
 
 import dataclasses
+from types import SimpleNamespace
 
 import pytest
 
 from nodewright.agent import revert_contract
 from nodewright.agent.revert_contract import REVERTED
 from nodewright.api import keys
+from nodewright.cli.actions.rerun_entries import from_beginning
 from nodewright.engine.node import confirmations
 from tests.unit.engine.machines import ended
 from tests.unit.engine.world import SETTINGS, World
@@ -127,3 +129,92 @@ def test_a_reboot_before_the_confirmation_keeps_the_identity_of_the_change():
 def test_the_engine_and_the_agent_agree_on_modes_and_the_exit_code(name):
     """RVT-3"""
     assert getattr(confirmations, name) == getattr(revert_contract, name)
+
+
+def both_reverted(meanwhile=None):
+    """The host has reverted `os` and `bad` together. `other` is protected too, but was confirmed before."""
+    world = Modes(PACKAGE, "")
+    world.packages = {"other": PACKAGE}
+    world.cr(packages=world.packages)
+    world.run()
+    world.reset("n1", "os|1.0.0")
+    world.outcomes = {CONFIRM: "hang", "n1:bad-1.0.0:confirm": "hang"}
+    world.packages |= {"os": PACKAGE, "bad": PACKAGE}
+    world.cr(packages=world.packages)
+    world.run()
+    if meanwhile is not None:
+        world.outcomes["n1:bad-1.0.0:config"] = "hang"
+        edit(world, bad=meanwhile)
+    world.started.clear()
+    revert(world)
+    return world
+
+
+def edit(world, **packages):
+    world.packages = {name: each for name, each in (world.packages | packages).items() if each}
+    world.cr(packages=world.packages)
+    world.run()
+
+
+def revert(world):
+    for job in [each for each in world.jobs.values() if not each.finished and "confirm" in world.describe(each)]:
+        world._end_pod(job, "Failed", (ended(REVERTED),))
+        world._finish(job, "Failed", "PodFailurePolicy")
+    world.run()
+
+
+def configs(world):
+    return [what for what, _ in world.started].count("n1:os-1.0.0:config")
+
+
+FIXED = PACKAGE | {"host": {"sysctls": {"vm.max_map_count": 2}}}
+
+
+@pytest.mark.parametrize("fix", [FIXED, PACKAGE | {"version": "2.0.0"}, None], ids=["host", "version", "removed"])
+def test_the_fix_of_one_package_reruns_those_that_were_reverted_with_it_once(fix):
+    """RVT-6"""
+    world = both_reverted()
+    edit(world, other=FIXED)
+    assert (configs(world), world.state("n1")["os|1.0.0"].is_reverted) == (0, True)
+    edit(world, bad=fix)
+    revert(world)
+    assert (configs(world), world.state("n1")["os|1.0.0"].is_reverted) == (1, True)
+
+
+@pytest.mark.parametrize("fix", [FIXED, {}], ids=["host", "removed"])
+def test_a_fix_that_is_applied_while_the_node_is_cut_off_counts_too(fix):
+    """RVT-6"""
+    world = both_reverted(meanwhile=fix)
+    world.outcomes.clear()
+    world.run()
+    assert (configs(world), world.status("n1")) == (1, "complete")
+
+
+def test_a_reverted_package_that_has_left_the_spec_fails_nothing_and_runs_again_when_it_returns():
+    """RVT-3, RVT-6"""
+    world = Modes(RESTARTS, INTERRUPT)
+    world.outcomes[CONFIRM] = "hang"
+    world.cr(packages={}, health={})
+    world.run()
+    revert(world)
+    world.now += 600
+    world.run()
+    assert (world.status("n1") != "erroring", world.condition("Stalled")) == (True, None)
+    world.outcomes.clear()
+    world.cr(packages={"os": RESTARTS})
+    world.run()
+    assert (configs(world), world.status("n1")) == (2, "complete")
+
+
+def test_a_reset_during_a_pause_keeps_a_good_change_from_being_reverted():
+    """RVT-3, CHG-14"""
+    world = Modes(RESTARTS, INTERRUPT)
+    world.order(pause="true")
+    world.run()
+    cr, before = world.crs["tuning"], world.state("n1")["os|1.0.0"]
+    known = SimpleNamespace(spec=cr.spec, object=SimpleNamespace(metadata=cr.meta))
+    world.set_state("n1", {each.key: each for each in from_beginning(known, "os", [before], force=False)})
+    world.modes.clear()
+    world.boot("n1", "second")
+    world.run()
+    assert (world.state("n1")["os|1.0.0"].unconfirmed, world.modes) == (before.unconfirmed, ["hold"])
