@@ -329,8 +329,8 @@ class Names:
         before, after = entries(moment.old, self._cr), entries(moment.new, self._cr)
         for key, entry in after.items():
             run = entry.get("run")
-            if not run or run == before.get(key, {}).get("run"):
-                continue
+            if not run or run == before.get(key, {}).get("run") or "reverted" in entry:
+                continue  # a reverted entry gets a run that no Job has (RVT-6)
             for since, other in self._jobs.get((moment.name, key, entry["stage"]), {}).values():
                 if other != run and moment.time - since > UNDER_WAY_SECONDS:
                     self.broken.append(f"{moment.name} {key}: run {run} begins while the Job of run {other} is there")

@@ -1,6 +1,7 @@
 """What the agent does when `driver` is a host package: it has a file, which needs the interrupt, and a sysctl."""
 
 import json
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from controller_runtime.testing.rules import Kind, Outcome, Step
@@ -48,6 +49,11 @@ class Agents:
         elif step.stage == "config" and (assignment := self.assignment(step.job)):
             return self._configure(host, step.version, assignment)
         return None
+
+    def saved(self, host: Host) -> Callable[[], None]:
+        """Return what puts the host's file back as it is now."""
+        files = self._files.get(host, {})
+        return lambda: self._files.update({host: files})
 
     def _differs(self, host: Host, version: str) -> set[str]:
         is_written = self._files.get(host) == self._record.config_of(*_DRIVER, version)

@@ -7,15 +7,21 @@ from tests.simulation.combined.scenario import (
     NEIGHBOURS,
     Combined,
     Spec,
+    declared,
     driver,
     health,
     kernel,
     nodewright,
+    package,
     windows,
 )
 
 _TOGETHER = {"racks": {"topology": {"key": "rack", "maxDomains": 1, "together": True}}}
 _ONE_AT_A_TIME = {"fleet": {"maxUnavailable": {"count": 1}}}
+_PROTECTED = declared(driver("2.0.0", "b")) | {"revertAfter": "2m"}
+_EARLIER = {"driver": declared(driver("1.0.0"))}
+_CUTS_OFF = {"effect": "cuts-off", "version": "2.0.0"}
+_SLOW_TOOLS = {"driver": _PROTECTED, "tools": package("tools", interrupt={"type": "reboot"})}
 _LOSES_GPUS = {"effect": "gpus", "version": "2.0.0"}
 
 
@@ -138,5 +144,37 @@ CASES = {
     ),
     "forced-sync-of-a-halt": _case(_gpu(1, health=health("gpus")), _at("failed", "forced-sync", 30), harm=_LOSES_GPUS),
     "restore-of-a-halt": _case(_gpu(1, health=health("gpus")), _at("failed", "restore", 30), harm=_LOSES_GPUS),
+    "forced-sync-of-an-approval": _case(
+        _gpu(1, health=health("gpus", approveAfter=[1])), _at("approval", "forced-sync")
+    ),
+    "forced-sync-of-a-rollback": _case(
+        _gpu(1, driver("2.0.0", uninstall=True), health=health("gpus", onHalt="Rollback")),
+        _at("rolled-back", "forced-sync"),
+        installed={"driver": driver("1.0.0")},
+        harm=_LOSES_GPUS,
+    ),
+    "repair-during-a-rollback": _case(
+        _gpu(1, health=health("gpus", onHalt="Rollback")),
+        _at("requested", "node-dies-and-is-deleted", 12, node="n1"),
+        installed={"driver": driver("1.0.0")},
+        harm=_LOSES_GPUS | {"nodes": ["n1"]},
+        self_healing=True,
+    ),
+    "cut-off-and-corrected": _case(_gpu(1, _PROTECTED), installed=_EARLIER, harm=_CUTS_OFF, remedy="fix"),
+    "cut-off-and-rolled-back": _case(
+        _gpu(1, _PROTECTED, health=health("gpus", onHalt="Rollback")),
+        installed=_EARLIER,
+        harm=_CUTS_OFF,
+        self_healing=True,
+    ),
+    "good-change-beside-a-long-stage": _case(
+        {MAIN: nodewright(_SLOW_TOOLS)}, installed=_EARLIER, traits={"n0": ["slow-tools"]}, unattended=True
+    ),
+    "good-change-under-a-halt": _case(
+        {MAIN: nodewright(_SLOW_TOOLS, interruptionBudget={"count": 2}, health=health("gpus"))},
+        installed=_EARLIER,
+        traits={"n0": ["slow-tools"]},
+        harm={"effect": "fails-config", "version": "2.0.0", "nodes": ["n1"]},
+    ),
     "drain-times-out": _case(_gpu(1, drainConfig={"timeout": "10s"}), _at("config", "pdb")),
 }

@@ -176,19 +176,23 @@ async def predecessor_in_freeze(world: "World", host: Host, seconds: float) -> N
 
 
 async def _ends(world: "World", seconds: float, text: str, host: Host | None = None, *, always: bool = False) -> bool:
-    """Wait for the end of an event. Return False if it is left to the user, or if its node is gone."""
+    """Wait for the end of an event. Return False if it is left to the user, or if its node is gone.
+
+    The end disturbs the node with the cause that was recorded last, which is that of the event's beginning.
+    """
     if seconds >= LONG and not always:
         return False
+    cause = max(host.disturbances, key=host.disturbances.__getitem__, default="") if host else ""
     await asyncio.sleep(seconds)
     world.act(f"{host.name} {text}" if host else text)
     if host is not None:
-        world.disturb(host)
+        world.disturb(host, cause)
     return host is None or host.gone_at is None
 
 
 @event
 async def ignore(world: "World", host: Host, seconds: float) -> None:
-    world.disturb(host)
+    world.disturb(host, "ignore")
     world.hand.ignore(host.name, on=True)
     if await _ends(world, seconds, "is no longer ignored", host):
         world.hand.ignore(host.name, on=False)
@@ -201,7 +205,7 @@ async def ignore_and_uncordon(world: "World", host: Host, seconds: float) -> Non
 
 @event
 async def taint(world: "World", host: Host, seconds: float) -> None:
-    world.disturb(host)
+    world.disturb(host, "taint")
     world.hand.taint(host.name, "NoSchedule")
     if await _ends(world, seconds, "loses the taint", host):
         world.hand.untaint(host.name)
@@ -209,7 +213,7 @@ async def taint(world: "World", host: Host, seconds: float) -> None:
 
 @event
 async def lose_label(world: "World", host: Host, seconds: float) -> None:
-    world.disturb(host)
+    world.disturb(host, "lost-label")
     world.machines.set_label(host, present=False)
     if await _ends(world, seconds, "has its label again", host, always=True):
         world.machines.set_label(host, present=True)
@@ -217,7 +221,7 @@ async def lose_label(world: "World", host: Host, seconds: float) -> None:
 
 @event
 async def cordon(world: "World", host: Host, seconds: float) -> None:
-    world.disturb(host)
+    world.disturb(host, "cordon")
     world.hand.cordon(host.name, on=True)
     if await _ends(world, seconds, "is uncordoned by hand", host, always=True):
         world.hand.cordon(host.name, on=False)
@@ -225,7 +229,7 @@ async def cordon(world: "World", host: Host, seconds: float) -> None:
 
 @event
 async def uncordon(world: "World", host: Host, seconds: float) -> None:
-    world.disturb(host)
+    world.disturb(host, "uncordon")
     world.hand.cordon(host.name, on=False)
 
 
@@ -235,7 +239,7 @@ async def node_dies(world: "World", host: Host, seconds: float) -> None:
         await asyncio.sleep(1)
     if host.gone_at is not None:
         return
-    world.disturb(host)
+    world.disturb(host, "death")
     host.is_off = True
     world.start(world.kubelets.reboot(host.name, seconds=1e9), "power")
     await world.kubelets.down(host.name, mark_unknown=True)
@@ -247,7 +251,7 @@ async def node_dies(world: "World", host: Host, seconds: float) -> None:
 async def node_deleted(world: "World", host: Host, seconds: float) -> None:
     """As in a spot reclaim."""
     if host.gone_at is None and len(world.record.nodes()) > 1:
-        world.disturb(host)
+        world.disturb(host, "deletion")
         await world.kubelets.delete_node(host.name)
 
 
@@ -262,7 +266,7 @@ async def node_dies_and_is_deleted(world: "World", host: Host, seconds: float) -
 async def scale_down(world: "World", host: Host, seconds: float) -> None:
     if sum(not each.being_removed for each in world.record.nodes()) < 3 or host.being_removed:
         return
-    world.disturb(host)
+    world.disturb(host, "notice")
     taints = world.hand.ask("GET", f"/api/v1/nodes/{host.name}")["spec"].get("taints") or []
     mark = {"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}
     world.hand.node(host.name, {"spec": {"taints": [*taints, mark]}})
@@ -289,7 +293,7 @@ EVENTS |= DRIFTS
 
 @contextlib.contextmanager
 def _obstacle(world: "World", host: Host, name: str) -> Iterator[None]:
-    world.disturb(host)
+    world.disturb(host, name)
     host.obstacles.setdefault(name, world.record.now)
     yield
     host.obstacles.pop(name, None)
@@ -314,7 +318,7 @@ async def busy(world: "World", host: Host, seconds: float) -> None:
 async def pdb(world: "World", host: Host, seconds: float) -> None:
     """A PodDisruptionBudget allows no eviction of the workload."""
     for each in world.record.nodes():
-        world.disturb(each)
+        world.disturb(each, "pdb")
         each.obstacles["pdb"] = world.record.now
     world.workloads.budget("web", 99)
     if await _ends(world, seconds, "the PodDisruptionBudget is deleted"):
@@ -329,7 +333,7 @@ async def dns_on_one_node(world: "World", host: Host, seconds: float) -> None:
     stored = post("/apis/apps/v1/namespaces/kube-system/replicasets", replicas)
     if stored["kind"] == "Status":
         return
-    world.disturb(host)
+    world.disturb(host, "pdb")
     host.obstacles["pdb"] = world.record.now
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns", "uid": stored["metadata"]["uid"]}
     for name in ("dns-a", "dns-b"):
@@ -344,7 +348,7 @@ def remove_pdbs(world: "World") -> None:
     world.hand.ask("DELETE", "/apis/policy/v1/namespaces/kube-system/poddisruptionbudgets/dns")
     for each in world.record.nodes():
         if each.obstacles.pop("pdb", None):
-            world.disturb(each)
+            world.disturb(each, "pdb")
 
 
 @event

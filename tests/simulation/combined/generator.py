@@ -152,7 +152,7 @@ def _fleet(rnd: Random, scenario: Combined) -> None:
     scenario.crs[MAIN]["runtimeRequired"] = rnd.random() < 0.4
     for node in scenario.nodes:
         if rnd.random() < (0.6 if scenario.unattended else 0.25):
-            scenario.traits[node] = [rnd.choice(list(TRAITS))]
+            scenario.traits[node] = [rnd.choice([each for each in TRAITS if each != "slow-tools"])]
 
 
 def _harm(rnd: Random, scenario: Combined) -> Combined | None:
@@ -164,7 +164,7 @@ def _harm(rnd: Random, scenario: Combined) -> Combined | None:
     effects = [
         effect
         for effect, rule in HARMS.items()
-        if effect not in CHECKS
+        if effect not in (*CHECKS, "cuts-off")
         and not (rule and is_config)
         and (wanted["interrupt"]["type"] == "reboot" or "stage=interrupt" not in rule)
     ]
@@ -209,6 +209,28 @@ def _reverts(rnd: Random, scenario: Combined) -> None:
         wanted["revertAfter"] = "4m"
 
 
+def _cut_offs(rnd: Random, scenario: Combined) -> Combined | None:
+    """More protected changes. Some cut their nodes off, and others wait for a long stage of another package."""
+    packages = scenario.crs[MAIN]["packages"]
+    if "host" not in packages["driver"] and rnd.random() < 0.1:
+        for each in filter(None, (scenario.installed, packages)):
+            each["driver"] = declared(each["driver"])
+        packages["driver"]["revertAfter"] = "4m"
+    if "revertAfter" not in packages["driver"]:
+        return None
+    if rnd.random() < 0.3:
+        packages["tools"] = package("tools", "2.0.0", interrupt={"type": "reboot"})
+        scenario.traits.setdefault(rnd.choice(scenario.nodes), []).append("slow-tools")
+    if scenario.unattended or rnd.random() < 0.3:
+        return None
+    bad = {"config": "b"} if packages["driver"]["version"] == "1.0.0" else {"version": "2.0.0"}
+    where = rnd.choice([{}, {"nodes": sorted(rnd.sample(scenario.nodes, 2))}])
+    for each in scenario.happenings:
+        if "moment" in each and rnd.random() < 0.5:
+            each["moment"] = rnd.choice(["cut-off", "reverting", "failed"])
+    return replace(scenario, harm={"effect": "cuts-off", **bad, **where}, remedy=rnd.choice(REMEDIES))
+
+
 def _operator_faults(rnd: Random, scenario: Combined) -> Combined | None:
     if rnd.random() > 0.3:
         return None
@@ -234,6 +256,6 @@ def _neighbours(rnd: Random, scenario: Combined) -> None:
 
 FEATURES = (
     _packages, _other_nodewrights, _budgets, _maintenance, _windows, _pacing, _health, _hooks, _workloads, _fleet,
-    _harm, _events, _operator_faults, _rollbacks, _inspections, _reverts, _neighbours,
+    _harm, _events, _operator_faults, _rollbacks, _inspections, _reverts, _cut_offs, _neighbours,
 )  # fmt: skip
 """Each adds to the scenario, or returns a changed copy."""

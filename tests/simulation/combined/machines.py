@@ -28,6 +28,7 @@ TRAITS = {
     "slow-shutdown": "stage=interrupt:slow_shutdown=40",
     "delayed-shutdown": "stage=~.*interrupt:delayed_shutdown=45",
     "graceful-shutdown": "stage=~.*interrupt:graceful_shutdown=12",
+    "slow-tools": "package=tools,container=~tools-(apply|upgrade):succeed=270",
 }
 """What can be unusual about a good node, with the kubelet rule that simulates it."""
 HARMS = {
@@ -46,6 +47,7 @@ HARMS = {
     "agent": "",
     "plugin": "",
     "probe": "",
+    "cuts-off": "",
 }
 """What a bad driver can do. An effect with the name of a health check makes that check fail."""
 _OWNER = {"apiVersion": "example.com/v1", "kind": "Service", "name": "app", "uid": "app", "controller": True}
@@ -118,7 +120,7 @@ class Machines(Ledger):
         """A person fixes the machine, and whatever made the driver harmful."""
         self.harm = {}
         self.set_rules()
-        self._world.disturb(host)
+        self._world.disturb(host, "user")
         self._heal(host)
         if host.is_off and host.gone_at is None:
             self._world.start(self._world.kubelets.power_on(host.name), "power")
@@ -179,7 +181,7 @@ class Machines(Ledger):
             self._world.host_agents.declined.remove(host)
         elif outcome.startswith("failed"):
             self._world.note(f"{host.name} fails {run.stage} of {run.package}")
-            host.disturbed_at = self._record.now
+            host.disturbances["harm"] = self._record.now
             if change is not None:
                 change.failed_stage = f"{run.package} {run.stage}"
         if outcome != "succeeded":
@@ -198,7 +200,7 @@ class Machines(Ledger):
     def _interrupted(self, host: Host, cr: str) -> None:
         skips = cr == MAIN and self._effect(host) == "skips-reboot"
         if skips:
-            host.ailments["reboot"] = host.disturbed_at = self._record.now
+            host.ailments["reboot"] = host.disturbances["harm"] = self._record.now
         host.pending = {k: kind for k, kind in host.pending.items() if k[0] != cr or (kind == "reboot" and not skips)}
 
     def _went_down(self, host: Host) -> None:
@@ -206,20 +208,25 @@ class Machines(Ledger):
             self._world.note(f"{host.name} reboots")
             self._world.observer.call("rebooted", host)
             self._world.reach("rebooting", host)
+        self._world.observer.call("powered_off", host)
         host.is_off, host.active_at = True, self._record.now
         host.pending = {key: kind for key, kind in host.pending.items() if host.installed.get(key, "absent") is None}
         effect = self._effect(host)
         if effect == "agent":
             self._sicken(host, "agent")  # it does not start again, so its last report stays on the Node
         if effect.startswith("dies"):
-            host.disturbed_at = self._record.now
+            host.disturbances["harm"] = self._record.now
         if effect == "dies-and-is-replaced":
             self._world.meanwhile(self._replace(host))
 
     # --- harm
 
     def _effect(self, host: Host) -> str:
-        content, harm = host.installed.get((MAIN, "driver")), self.harm
+        return self.effect_of(host, host.installed.get((MAIN, "driver")))
+
+    def effect_of(self, host: Host, content: Content | None) -> str:
+        """What this driver does to the host."""
+        harm = self.harm
         if not harm or content is None or host.name not in harm.get("nodes", [host.name]):
             return ""
         is_bad = content.version == harm.get("version") or content.config.get("driver.conf", "") == harm.get("config")
@@ -232,7 +239,7 @@ class Machines(Ledger):
             case "taints" | "unlabels":
                 self._world.note(f"the driver {effect} {host.name}")
                 self._harmed.add(host)
-                self._world.disturb(host)
+                self._world.disturb(host, "harm")
                 if effect == "taints":
                     self._hand.taint(host.name, "NoSchedule")
                 else:
@@ -253,7 +260,7 @@ class Machines(Ledger):
         """A health agent taints the node. Node repair deletes it while it is Ready, and another one joins."""
         world = self._world
         world.act(f"a health agent taints {host.name}")
-        world.disturb(host)
+        world.disturb(host, "harm")
         self._harmed.add(host)
         self._hand.taint(host.name, "NoSchedule")
         host.sign_since = self._record.now
@@ -271,7 +278,7 @@ class Machines(Ledger):
     def _sicken(self, host: Host, ailment: str) -> None:
         if ailment != "gpus" or not self._has(host.name, "cpu-only"):
             self._world.note(f"the driver breaks the {ailment} of {host.name}")
-            host.disturbed_at = host.ailments[ailment] = self._record.now
+            host.disturbances["harm"] = host.ailments[ailment] = self._record.now
             self._world.loop.call_soon(self._report, host)
 
     def _heal(self, host: Host) -> None:
@@ -287,7 +294,7 @@ class Machines(Ledger):
         await asyncio.sleep(120)
         if host.is_off and host.gone_at is None:
             self._world.note(f"node repair deletes {host.name}")
-            self._world.disturb(host)
+            self._world.disturb(host, "harm")
             await self._world.kubelets.delete_node(host.name)
 
     def _report(self, host: Host) -> None:

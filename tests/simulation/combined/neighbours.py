@@ -5,19 +5,20 @@ import math
 from typing import TYPE_CHECKING
 
 from nodewright.operator.caches.api_resources import CONTROLLER_REVISION
-from tests.simulation.combined.events import _ends, event, node_dies
+from tests.simulation.combined.events import _ends, event, node_dies, operator_killed
 from tests.simulation.combined.judge.record import NEVER, Host
 from tests.simulation.combined.scenario import MAIN, NEIGHBOURS
-from tests.simulation.hand import CONFIGMAPS
+from tests.simulation.hand import CONFIGMAPS, JOBS, NODEWRIGHTS
+from tests.simulation.operators import NAMESPACE
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld as World
 
 
 def _give_notice(world: "World", host: Host, key: str) -> None:
-    is_untouched = host.disturbed_at == NEVER and not host.ailments and not host.is_off
+    is_untouched = not host.disturbances and not host.ailments and not host.is_off
     host.was_sound_at_notice = is_untouched and world.record.known(host.active_at, after=30)
-    world.disturb(host)
+    world.disturb(host, "notice")
     taints = world.hand.ask("GET", f"/api/v1/nodes/{host.name}")["spec"].get("taints") or []
     world.hand.node(host.name, {"spec": {"taints": [*taints, {"key": key, "effect": "NoSchedule"}]}})
 
@@ -27,7 +28,7 @@ def _staying(world: "World") -> list[Host]:
 
 
 async def _runs_steadily(host: Host) -> None:
-    while (host.is_off or not host.ready) and host.gone_at is None and host.disturbed_at == NEVER:  # noqa: ASYNC110
+    while (host.is_off or not host.ready) and host.gone_at is None and not host.disturbances:  # noqa: ASYNC110
         await asyncio.sleep(1)
 
 
@@ -64,7 +65,7 @@ async def _hold(world: "World", host: Host) -> bool:
         await asyncio.sleep(0.2)
     if host.gone_at is not None or host.held_since is not None:
         return False
-    world.disturb(host)
+    world.disturb(host, "hold")
     host.held_since = world.record.now
     return True
 
@@ -125,3 +126,37 @@ async def restore(world: "World", host: Host, seconds: float) -> None:
         stored = world.hand.ask("GET", CONTROLLER_REVISION.path())["items"]
         if orphans := [each["metadata"]["name"] for each in stored if not each["metadata"].get("ownerReferences")]:
             world.complain(f"OTH-4 orphans: {orphans} have not been adopted")
+
+
+@event
+async def lost_and_restored(world: "World", host: Host, seconds: float) -> None:
+    """The NodeWright and all that it owns are lost while the operator is down.
+
+    Velero restores it from a fresh backup: with a new UID, without its status and its Jobs, and without owners.
+    """
+    hand, record = world.hand, world.record
+    if (rollout := record.rollouts.get(MAIN)) is None or rollout.deleting:
+        return
+    await operator_killed(world, host, 20)
+    owned = [
+        (path, each)
+        for path in (CONFIGMAPS, CONTROLLER_REVISION.path(namespace=NAMESPACE), JOBS)
+        for each in hand.ask("GET", path)["items"]
+        if any(owner["name"] == MAIN for owner in each["metadata"].get("ownerReferences", ()))
+    ]
+    backup = [*(each for each in owned if each[0] != JOBS), (NODEWRIGHTS, hand.ask("GET", f"{NODEWRIGHTS}/{MAIN}"))]
+    record.restoring.add(MAIN)
+    hand.ask("PATCH", f"{NODEWRIGHTS}/{MAIN}", {"metadata": {"finalizers": None}})
+    hand.delete_cr(MAIN)
+    for path, each in owned:
+        name = each["metadata"]["name"]
+        hand.delete_job(name) if path == JOBS else hand.ask("DELETE", f"{path}/{name}")
+    world.claims.recreated(MAIN)
+    for path, each in backup:
+        meta = {
+            key: it for key, it in each["metadata"].items() if key in ("name", "labels", "annotations", "finalizers")
+        }
+        body = {key: it for key, it in each.items() if key != "status"} | {"metadata": meta}
+        answer = hand.ask("POST", path, body, "application/json")
+        assert answer["kind"] != "Status", answer
+    record.restoring.discard(MAIN)

@@ -11,16 +11,19 @@ from nodewright.api.calendar import Calendar
 from nodewright.cli.explain import earlier_versions
 from nodewright.engine.budgets import claims, ledger, room
 from nodewright.engine.constraints import busy_nodes, pulls, windows
+from nodewright.engine.deletion import notes
 from nodewright.engine.disruption import drain
 from nodewright.engine.health import approvals, failures, phases
 from nodewright.engine.health.checks import PASSES
-from nodewright.engine.node import package_work
+from nodewright.engine.history import inherited
+from nodewright.engine.node import confirmations, package_work
 from nodewright.engine.plan import Engine
 from nodewright.engine.rollout import decisions
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.steps import batches
 from nodewright.engine.writes import config_updates, workload_keys
+from nodewright.engine.writes import confirmations as confirmation_writes
 from nodewright.model import rollback_target
 from nodewright.model.rollback import Rollback
 from nodewright.model.rollback_edits import Difference
@@ -70,6 +73,14 @@ def _keeps_the_first_policy():
 
 def _keeps_the_first_predecessors(real, self, snapshot, without=()):
     return vars(self).setdefault(f"turn of {snapshot.cr.name}", real(self, snapshot, without))
+
+
+def _waits(confirmation):
+    return confirmation.mode == confirmations.HOLD and confirmation.entry.state == "complete"
+
+
+def _is_always_edited(real, scope, entry):
+    return real(scope, replace(entry, run=f"{entry.run}{scope.generation}"))
 
 
 @contextmanager
@@ -174,6 +185,26 @@ PLANTS = {
     ),
     "sysctl-is-a-canary": Plant(
         "mixed/approval/operator-killed", "INS-7 canary", _returns(approvals, "awaits_interrupt", False)
+    ),
+    "nothing-holds-a-change": Plant(
+        "case/good-change-beside-a-long-stage",
+        "RVT-3 reverted",
+        _wrapped(confirmation_writes, "_continues", lambda real, it, *rest: real(it, *rest) or _waits(it)),
+    ),
+    "reverted-runs-again": Plant(
+        "case/cut-off-and-corrected", "RVT-6 again", _wrapped(confirmations, "_after_edit", _is_always_edited)
+    ),
+    "reverted-frees-its-place": Plant("case/cut-off-and-corrected", "GUA-1 budget-", _returns(Batch, "_used_up", None)),
+    "sync-forgets-the-rollback": Plant(
+        "case/forced-sync-of-a-rollback", "GUA-3 withdrawn", _returns(inherited, "_left", None)
+    ),
+    "sync-forgets-the-canary": Plant(
+        "case/forced-sync-of-an-approval", "OTH-4 approval-skipped", _returns(notes, "_as_canary", None)
+    ),
+    "removal-halts-a-rollback": Plant(
+        "case/repair-during-a-rollback",
+        "RBK-5 removal-halt",
+        _wrapped(failures, "_in_rollback", lambda _, *given: replace(given[-1], withdrawn=False)),
     ),
     "order-ignored": Plant("case/racks-behind-a-predecessor", "ROL-17 order", _returns(Turn, "_is_pending", False)),
     "always-yields": Plant("plain/config/predecessor", "ROL-17 order", _returns(Turn, "yields", True)),

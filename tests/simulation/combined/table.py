@@ -8,7 +8,7 @@ In `rolling-back`, a bad driver is being uninstalled by a rollback: a manual one
 
 Three more manifests are `guarded` with a host package and `IfNeeded`. In `needed` the new driver needs its reboot, and
 in `live` it does not. In `repair` the driver stays, and every node has drifted. `protected` is `needed` with
-`revertAfter`.
+`revertAfter`, and in `cut-off` that change takes its node away until the host reverts it.
 """
 
 from dataclasses import replace
@@ -62,12 +62,14 @@ CELLS += [
     for manifest in ("plain", "guarded")
     for row, columns in (("harm", HARMS), ("fleet", TRAITS))
     for each in columns
+    if each not in ("cuts-off", "slow-tools")
 ]
 _DECLARED = {
     "needed": (driver("2.0.0", "b"), ("inspecting", "draining", "config", "rebooting")),
     "live": (driver("2.0.0"), ("inspecting", "upgrade", "config")),
     "repair": (driver("1.0.0"), ("inspecting", "waiting", "draining", "config", "rebooting", "soaking")),
     "protected": (driver("2.0.0", "b"), ("config", "confirming", "interrupt", "rebooting", "post-interrupt")),
+    "cut-off": (driver("2.0.0", "b"), ("cut-off", "reverting", "failed")),
 }
 CELLS += [f"{name}/{at}/{event}" for name, (_, moments) in _DECLARED.items() for at in moments for event in EVENTS]
 CELLS += rollback_table.CELLS
@@ -110,10 +112,11 @@ def cell(name: str) -> Combined:
 
 def _declared(manifest: str, scenario: Combined) -> Combined:
     drifts = [{"at": 0, "do": "drift-file", "node": node} for node in scenario.nodes if manifest == "repair"]
-    fields = {"revertAfter": "2m"} if manifest == "protected" else {}
+    fields = {"revertAfter": "2m"} if manifest in ("protected", "cut-off") else {}
     return replace(
         scenario,
         installed={"driver": declared(driver("1.0.0"))},
         crs={MAIN: scenario.crs[MAIN] | {"packages": {"driver": declared(_DECLARED[manifest][0]) | fields}}},
+        harm={"effect": "cuts-off", "version": "2.0.0"} if manifest == "cut-off" else {},
         happenings=[*drifts, *scenario.happenings],
     )

@@ -73,11 +73,15 @@ class User:
     async def _edit(self, rollout: Rollout, explanation: Spec) -> bool:
         """Apply another manifest, if `explain` offers that and this user prefers it. The user tries it once."""
         world, text = self._world, json.dumps(explanation)
-        if rollout.is_rolled_back and not explanation["nodes"]:
+        is_held = rollout.has_lost_target and rollout.withdrawn and self._remedy != "accept" and not rollout.deleting
+        if is_held or (rollout.is_rolled_back and not explanation["nodes"]):
             world.act("the user reverts the manifest")
             reverted = {name: each for name, each in rollout.spec["packages"].items() if name in rollout.target}
             if rejection := await world.kubectl.apply(MAIN, rollout.manifest | {"packages": reverted}):
                 world.complain(f"GUA-7 advice-rejected: {rejection}")
+            return True
+        if rollout.has_lost_target and rollout.withdrawn and not rollout.deleting:
+            await self._paste(rollout, re.findall(rf"kubectl nodewright rollback {rollout.name} --cancel", text)[0])
             return True
         if self._remedy == "back" and (command := re.search(r"kubectl nodewright rollback \w+", text)):
             self._remedy = "repair"
@@ -152,7 +156,7 @@ class User:
             rollout.failed = {h: at for h, at in rollout.failed.items() if h.gone_at is None and rollout.selects(h)}
         for host in self._record.nodes():
             if host.name in words:
-                self._world.disturb(host)
+                self._world.disturb(host, "user")
                 host.accepted |= "accept" in words
                 host.rerun |= "rerun" in words or "reset" in words
                 if "accept" in words and rollout.name in host.changes:

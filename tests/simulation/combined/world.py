@@ -114,7 +114,8 @@ class CombinedWorld(World):
         self.kubelets.host = lambda step: self.reverts.decide(step) or self.host_agents.decide(step)
         self.controllers = Controllers(
             client(user_agent="controllers"), clock=self.clock, settings=replace(PATIENT, pod_garbage_seconds=120.0),
-            collected=(CONFIG_MAP, NODEWRIGHT), events=False, rng=random.Random(self.scenario.seed),
+            collected=(CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT), events=False,
+            rng=random.Random(self.scenario.seed),
         )  # fmt: skip
 
     # --- the course of a history
@@ -254,7 +255,7 @@ class CombinedWorld(World):
     async def add_node(self) -> None:
         name, rollout = f"n{next(self.node_numbers)}", self.record.rollouts.get(MAIN)
         await self.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
-        self.disturb(self.record.hosts[name])
+        self.disturb(self.record.hosts[name], "joining")
         self.machines.furnish(self.record.hosts[name])
 
     def reach(self, moment: str, host: Host) -> None:
@@ -265,8 +266,8 @@ class CombinedWorld(World):
         self.note(f"--- {text}")
         self.record.acted_at = self.record.now
 
-    def disturb(self, host: Host) -> None:
-        host.disturbed_at = self.record.acted_at = self.record.now
+    def disturb(self, host: Host, cause: str) -> None:
+        host.disturbances[cause] = self.record.acted_at = self.record.now
 
     def set_policy(self, name: str, spec: Spec) -> None:
         self.record.policies[name], self.record.policies_edited_at = spec, self.record.now

@@ -74,7 +74,9 @@ class Admission(Check):
         first = self._domain_started_at.setdefault((start.rollout, start.rollout.revised_at, own), record.now)
         domain = [each for each in record.hosts.values() if each.labels[topology["key"]] == own]
         was_closed = any(closed(record.policies.values(), at) for at in range(int(first), int(record.now), 30))
-        if not (topology.get("together") and record.known(first, after=20)) or record.is_excused(*domain):
+        if not (topology.get("together") and record.known(first, after=20)) or record.is_excused(
+            start.rollout, *domain
+        ):
             return
         if not (record.excuses("later-event", record.acted_at > first) or record.excuses("closed-time", was_closed)):
             yield f"GUA-2 together: {start} {record.now - first:.0f} s after the first node of {own}"

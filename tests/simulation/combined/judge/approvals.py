@@ -76,7 +76,7 @@ class Approvals(Check):
         peers = self.record.peers(rollout, canary)
         is_quiet = all(not each.changes and self.record.known(each.active_at, after=60) for each in [canary, *peers])
         waiting = (each for each in peers if rollout.selects(each) and rollout.missing(each))
-        return is_quiet and any(not self.record.is_excused(each) for each in waiting)
+        return is_quiet and any(not self.record.is_excused(rollout, each) for each in waiting)
 
     def _first_batch(self, start: Start, strategy: Spec, peers: list[Host]) -> Problems:
         if any(each.get("topology", {}).get("together") for each in self.record.policies.values()):
@@ -88,5 +88,5 @@ class Approvals(Check):
             if each.cordoned_by(rollout.name) and each.changes[rollout.name].started_at >= rollout.revised_at
         ]
         size = sizes["initialBatch"]
-        if len(batch) >= size and sum(not self.record.is_excused(each) for each in batch) >= size:
+        if len(batch) >= size and sum(not self.record.is_excused(rollout, each) for each in batch) >= size:
             yield f"GUA-5 first-batch: {start}, although the revision's first batch already has {names(batch)}"

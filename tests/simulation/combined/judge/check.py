@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run, Spec
+from tests.simulation.combined.judge.record import Change, Content, Host, Record, Rollout, Run, Spec
 
 Problems = Iterable[str]
 
@@ -38,6 +38,17 @@ class Check:
         return ()
 
     def rebooted(self, host: Host) -> Problems:
+        return ()
+
+    def powered_off(self, host: Host) -> Problems:
+        """For a reboot, or because the machine has died."""
+        return ()
+
+    def armed(self, rollout: Rollout, host: Host, content: Content) -> Problems:
+        """The agent begins a change that the host reverts unless a pod confirms it."""
+        return ()
+
+    def reverted(self, host: Host) -> Problems:
         return ()
 
     def uncordoned(self, rollout: Rollout, host: Host, change: Change) -> Problems:

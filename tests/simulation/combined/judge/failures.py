@@ -1,7 +1,7 @@
 """Decides which hosts count against `maxFailed`, by what happened to them (GUA-1, GUA-3)."""
 
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Spec, seconds
+from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run, Spec, seconds
 
 SLACK = 45.0
 """Added to a health timeout, for hook intervals and for the node controller."""
@@ -13,11 +13,35 @@ class Failures(Check):
     def __init__(self, record: Record) -> None:
         super().__init__(record)
         self._wanted: dict[Rollout, Spec] = {}
+        self._casualties: dict[Rollout, set[Host]] = {}
+        """The hosts that were unwell before their rollback began. Their removal says nothing about it (RBK-5)."""
+        self._repairable: dict[Rollout, set[Host]] = {}
+        """Those of them that had halted the rollout, and have not failed since."""
+
+    def _note_casualty(self, rollout: Rollout, host: Host) -> None:
+        change = host.changes.get(rollout.name)
+        if not rollout.rolls_back or change is None or change.ran_at > rollout.revised_at:
+            return
+        if host.ailments or host.tainted or host.lost_labels or host.held_since or change.failed_stage:
+            self._casualties.setdefault(rollout, set()).add(host)
+
+    def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:
+        self._note_casualty(rollout, host)
+        return ()
+
+    def published(self, rollout: Rollout) -> Problems:
+        message = rollout.conditions.get("RolloutStopped", {}).get("message", "")
+        for host in self._repairable.get(rollout, ()) if self.record.known(rollout.revised_at) else ():
+            if rollout.rolls_back and f"{host.name} (deleted)" in message and not self.record.outages:
+                yield f"RBK-5 removal-halt: the rollback halts because {host.name}, which had failed before, is gone"
 
     def time_passed(self) -> Problems:
         for rollout in self.record.rollouts.values():
             for host in self.record.hosts.values():
                 change = host.changes.get(rollout.name)
+                self._note_casualty(rollout, host)
+                if change and change.ran_at > rollout.revised_at and host.reported(rollout.name) == "erroring":
+                    self._repairable.get(rollout, set()).discard(host)
                 if not rollout.health or rollout.released(host) or (change and change.accepted):
                     rollout.failed.pop(host, None)
                 elif change and change.ran_at > rollout.revised_at and self._has_failed(rollout, host, change):
@@ -31,9 +55,9 @@ class Failures(Check):
         if host.gone_at is not None:
             was_watched = not any(start - SLACK < host.gone_at < end for start, end in record.outages)
             was_dead = record.known(ailments.get("ready"), at=host.gone_at)
-            return (was_watched and was_dead and not host.being_removed) or (
-                was_watched and host.sign_since is not None
-            )
+            has_failed = was_watched and ((was_dead and not host.being_removed) or host.sign_since is not None)
+            is_casualty = rollout.rolls_back and host in self._casualties.get(rollout, ())
+            return has_failed and not record.excuses("failed-before-rollback", is_casualty)
         if rollout.paused or host.being_removed:
             return False
         if host.reported(rollout.name) == "erroring" and (change.failed_stage or ailments) and not host.running:
@@ -45,11 +69,19 @@ class Failures(Check):
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
         rollout.failed.pop(host, None)
+        for hosts in (self._casualties, self._repairable):
+            hosts.get(rollout, set()).discard(host)
         return ()
 
     def revised(self, rollout: Rollout) -> Problems:
         """Only new work or the removal of what failed ends a halt. In these histories, `driver` is what fails."""
         before, self._wanted[rollout] = self._wanted.get(rollout, {}), rollout.wanted
+        self._casualties[rollout] = set(rollout.failed)
+        self._repairable[rollout] = (
+            set(rollout.failed) if before.get("driver") != rollout.wanted.get("driver") else set()
+        )
+        for host in self.record.nodes():
+            self._note_casualty(rollout, host)
         if "driver" not in rollout.wanted or any(before.get(name, ()) != each for name, each in rollout.wanted.items()):
             rollout.failed.clear()
         return ()

@@ -1,7 +1,7 @@
 """OTH-2 to OTH-6: what other controllers do to nodes and objects is neither blamed on a change nor hides one."""
 
 from tests.simulation.combined.judge.check import Check, Problems, Start, names
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.record import CAN_FAIL, NEVER, Change, Host, Record, Rollout, Run
 
 
 class Neighbours(Check):
@@ -9,10 +9,26 @@ class Neighbours(Check):
         super().__init__(record)
         self._tried: dict[str, set[Host]] = {}
         """The hosts that began a change and have not completed it, by the name of the NodeWright."""
+        self._passed: set[Host] = set()
 
     def started(self, start: Start) -> Problems:
         if start.joins and start.host.held_since is not None:
             yield f"OTH-5 held: {start}, which another controller holds"
+        rollout, earlier = start.rollout, start.rollout.replaces
+        if start.joins and earlier and earlier.needed_approval and self._is_unapproved(start, earlier):
+            yield f"OTH-4 approval-skipped: {start}, although the earlier {rollout.name} waited for an approval"
+
+    def _is_unapproved(self, start: Start, earlier: Rollout) -> bool:
+        rollout, record = start.rollout, self.record
+        is_same = rollout.edited_at == rollout.created_at > record.regrouped_at and rollout.manifest == earlier.manifest
+        is_whole = not (record.deployment_policy or {}).get("compartments") and not earlier.withdrawn
+        canaries = [
+            each
+            for each in record.nodes()
+            if each in self._passed and each.serves and rollout.selects(each) and not rollout.missing(each)
+        ]
+        is_waiting = start.host not in self._tried.get(rollout.name, ())
+        return is_same and is_whole and is_waiting and bool(canaries) and rollout.approved_at == NEVER
 
     def stage_began(self, rollout: Rollout, host: Host, run: Run) -> Problems:
         self._tried.setdefault(rollout.name, set()).add(host)
@@ -26,6 +42,8 @@ class Neighbours(Check):
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
         self._tried.get(rollout.name, set()).discard(host)
+        if rollout.health and host.had_ordinary(change) and not change.was_right:
+            self._passed.add(host)
         return ()
 
     def time_passed(self) -> Problems:
@@ -52,7 +70,7 @@ class Neighbours(Check):
     def published(self, rollout: Rollout) -> Problems:
         if rollout.conditions.get("RolloutStopped", {}).get("reason") != "TooManyFailures":
             return
-        touched = [each for each in self.record.hosts.values() if each.disturbed_at > NEVER or each.ailments]
+        touched = [each for each in self.record.hosts.values() if each.causes(*CAN_FAIL) or each.ailments]
         if not touched or not all(each.was_sound_at_notice for each in touched):
             return
         batches = len(touched) if rollout.spec.get("pacing") == "Rolling" else len({it.cordoned_at for it in touched})

@@ -15,7 +15,8 @@ from tests.simulation.combined.judge.failures import Failures
 from tests.simulation.combined.judge.neighbours import Neighbours
 from tests.simulation.combined.judge.order import Order
 from tests.simulation.combined.judge.reasons import Reasons
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run, matches
+from tests.simulation.combined.judge.reverts import Reverts
 from tests.simulation.combined.judge.rollbacks import Rollbacks, in_effect
 from tests.simulation.combined.judge.skipped_interrupts import SkippedInterrupts
 from tests.simulation.combined.judge.stranding import Stranding
@@ -34,6 +35,7 @@ CHECKS = (
     SkippedInterrupts,
     Order,
     Neighbours,
+    Reverts,
     Failures,
 )
 _SHOWN = ("Ready", "Stalled", "Waiting", "DeletionBlocked", "RolledBack")
@@ -45,6 +47,7 @@ class Observer:
     def __init__(self, record: Record, note: Callable[[str], None], complain: Callable[[str], None]) -> None:
         self.record, self._note, self._complain = record, note, complain
         self.checks = [check(record) for check in CHECKS]
+        self._deleted: dict[str, Rollout] = {}
 
     def call(self, occasion: str, *arguments: Any) -> None:
         for check in self.checks:
@@ -61,13 +64,17 @@ class Observer:
 
     def nodewright_written(self, name: str, stored: Any) -> None:
         record = self.record
+        if stored is None and name in record.restoring:
+            return
         if stored is None:
             self._note(f"{name} is gone")
-            del record.rollouts[name]
+            self._deleted[name] = record.rollouts.pop(name)
             for host in record.hosts.values():
                 host.changes.pop(name, None)
             return
-        rollout = record.rollouts.setdefault(name, Rollout(name, {"packages": {}}, created_at=record.now))
+        rollout = record.rollouts.get(name) or self._created(name)
+        if stored.metadata.deletion_timestamp is not None and not rollout.deleting:
+            rollout.needed_approval = rollout.conditions.get("Waiting", {}).get("reason") == "ApprovalRequired"
         paused = any(stored.metadata.annotations.get(f"{KEY}/{key}") == "true" for key in ("pause", "disable"))
         rollout.manifest = spec(stored)
         self._follow_rollback(rollout, stored.metadata.annotations)
@@ -75,6 +82,8 @@ class Observer:
         if manifest != (rollout.spec, rollout.paused, rollout.deleting):
             if rollout.spec.get("health") != manifest[0].get("health"):
                 rollout.health_edited_at = record.now
+            for host in record.nodes():
+                host.left_mid_stage |= bool(host.running) and not matches(manifest[0]["nodeSelectors"], host.labels)
             wanted, images = rollout.wanted, _images(rollout)
             rollout.spec, rollout.paused, rollout.deleting = manifest
             rollout.edited_at = record.now
@@ -92,15 +101,28 @@ class Observer:
             self._note(f"{name} reports {_summary(rollout)}")
         self.call("published", rollout)
 
+    def _created(self, name: str) -> Rollout:
+        """What a rollback has withdrawn stays so, until a person says otherwise (OTH-4)."""
+        earlier = self._deleted.get(name)
+        rollout = self.record.rollouts[name] = Rollout(name, {"packages": {}}, created_at=self.record.now)
+        rollout.replaces = earlier
+        if earlier is not None and earlier.withdrawn:
+            rollout.target, rollout.withdrawn, rollout.has_lost_target = earlier.target, earlier.withdrawn, True
+            rollout.rolled_back_at = earlier.rolled_back_at
+        return rollout
+
     def _follow_rollback(self, rollout: Rollout, annotations: dict[str, str]) -> None:
         request, requests = annotations.get(f"{KEY}/rollback"), annotations.get(f"{KEY}/rollback-count", "")
+        if rollout.has_lost_target and not rollout.requests:
+            rollout.requests, request = requests, "inherited"
         if request and requests != rollout.requests:
+            rollout.has_lost_target = False
             self._note(f"{rollout.name} is rolled back: {request}")
             rollout.target = self.record.stored_packages(rollout.name, json.loads(request)["to"])
             rollout.requests, rollout.withdrawn = requests, rollout.differences
             self.record.acted_at = rollout.rolled_back_at = self.record.now
             # A revision also completes without Ready, with an ignored or tainted node. Then the request must say it.
-            is_calm = all(each.disturbed_at == NEVER or each.changes for each in self.record.hosts.values())
+            is_calm = all(not each.disturbances or each.changes for each in self.record.hosts.values())
             rollout.resumes = rollout.has_new_target and (is_calm or json.loads(request).get("resumes", False))
         written = rollout.manifest["packages"]
         rollout.withdrawn = {

@@ -1,7 +1,10 @@
 """ROL-17: NodeWrights work on a node in the order of their priorities."""
 
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import Host, Rollout, Run
+from tests.simulation.combined.judge.record import CAN_FAIL, LEAVE_NO_TRACE, Host, Rollout, Run
+
+_HOLD = (*CAN_FAIL, *LEAVE_NO_TRACE)
+"""What can make a predecessor wait."""
 
 
 class Order(Check):
@@ -35,7 +38,7 @@ class Order(Check):
             record.policies_of(host)
             or record.alerts_since is not None
             or (earlier.health or {}).get("approveAfter")
-            or any(each.obstacles or each.disturbed_at > earlier.created_at for each in record.hosts.values())
+            or any(each.obstacles or each.causes(*_HOLD, since=earlier.created_at) for each in record.hosts.values())
             or any(each.changes.get(earlier.name) and not each.workable for each in record.nodes())
         )
         is_running = any(each.cr == earlier.name for each in host.running.values())

@@ -2,7 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Spec
+from tests.simulation.combined.judge.record import CAN_FAIL, NEVER, Change, Host, Record, Rollout, Spec
 
 ASKED_FOR = {"ApprovalRequired", "Paused", "Disabled", "Ignored", "Frozen", "BudgetZero"}
 UP_TO_OTHERS = {"Predecessor", "TaintNotTolerable", "DrainBlocked", "NodesBusy", "NonInterruptPodsRunning"}
@@ -83,7 +83,9 @@ class Reasons(Check):
             case "HookDenied" | "HookUnavailable":
                 return record.alerts_since is not None or any("hook" in each.obstacles for each in record.nodes())
             case "HealthCheckFailed" | "StageFailed":
-                return host.disturbed_at > NEVER
+                return bool(host.causes(*CAN_FAIL))
+            case "Reverted":
+                return host.cut_off_at is not None
             case "HeldByController":
                 return host.held_since is not None
             case "NodeBeingRemoved":

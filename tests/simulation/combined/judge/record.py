@@ -15,6 +15,10 @@ NEVER = -math.inf
 REACTION = 4.0
 """An undisturbed operator knows of a change after this long."""
 REMOVAL_TAINTS = ("karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler", "aws-node-termination-handler/spot-itn")
+CAN_FAIL = ("harm", "death", "taint", "lost-label", "notice", "deletion")
+"""The causes of a disturbance that can make a node fail."""
+LEAVE_NO_TRACE = ("busy", "hook", "pdb", "hold", "ignore")
+"""Once one of these has ended, the node is as ready for the next revision as any other."""
 Spec = dict[str, Any]
 
 
@@ -119,9 +123,11 @@ class Host:
     serving_changed_at: float = NEVER
     uncordoned_by_operator: bool = True
     active_at: float = NEVER
-    disturbed_at: float = NEVER
-    """When a person, other software or a bad package last did something to it."""
+    disturbances: dict[str, float] = field(default_factory=dict)
+    """When a person, other software or a bad package last did something to it, by cause."""
     rerun: bool = False
+    left_mid_stage: bool = False
+    """It left a selection during a stage. The operator never sees that stage's result, and repeats it (ROL-1)."""
     was_busy: bool = False
     accepted: bool = False
     slow_pull: bool = False
@@ -130,8 +136,19 @@ class Host:
     """When the operator last added the first cordon."""
     held_since: float | None = None
     was_sound_at_notice: bool = False
+    cut_off_at: float | None = None
+    """When its last unconfirmed change took it away."""
     sign_since: float | None = None
     """Since when it has had a taint that the change caused. It is removed for that."""
+
+    @property
+    def disturbed_at(self) -> float:
+        """For the operator's reaction time. An exemption names its causes instead."""
+        return max(self.disturbances.values(), default=NEVER)
+
+    def causes(self, *among: str, since: float = NEVER) -> list[str]:
+        """The causes of its disturbances after that time."""
+        return sorted(each for each, at in self.disturbances.items() if at > since and (not among or each in among))
 
     @property
     def labels(self) -> dict[str, str]:
@@ -177,7 +194,8 @@ class Host:
 
     def had_ordinary(self, change: Change) -> bool:
         """Whether the node served before the change and serves now, and nothing interfered in between."""
-        return self.serves and not change.was_new and self.disturbed_at <= change.started_at
+        interfered = self.causes(*CAN_FAIL, "cordon", "uncordon", "hold", "ignore", "user", since=change.started_at)
+        return self.serves and not change.was_new and not interfered
 
     def reported(self, cr: str) -> str:
         return self.node.metadata.annotations.get(f"{KEY}/status_{cr}", "")
@@ -214,6 +232,12 @@ class Rollout:
     was_ready: list[Spec] = field(default_factory=list)
     """The packages with which the NodeWright was Ready."""
     created_at: float = NEVER
+    replaces: "Rollout | None" = None
+    """The deleted NodeWright of this name."""
+    has_lost_target: bool = False
+    """The rollback is that of the deleted NodeWright, whose revisions are gone."""
+    needed_approval: bool = False
+    """It was waiting for an approval when its deletion began."""
 
     @property
     def rank(self) -> tuple[int, str]:
@@ -303,6 +327,8 @@ class Record:
     """When anything but the operator and its Jobs last changed the cluster."""
     outages: list[tuple[float, float]] = field(default_factory=list)
     """When the operator was down, or its requests or watches failed."""
+    restoring: set[str] = field(default_factory=set)
+    """The NodeWrights that are lost, and return from a backup. Everything that held before must hold afterwards."""
     exemptions: Counter[str] = field(default_factory=Counter)
     """How often each exemption has excused what a check would have reported."""
 
@@ -312,11 +338,16 @@ class Record:
             self.exemptions[exemption] += 1
         return bool(applies)
 
-    def is_excused(self, *hosts: Host) -> bool:
-        """Whether one of these hosts has an excuse for being late."""
-        return self.excuses("disturbed-node", any(each.disturbed_at > NEVER for each in hosts)) or self.excuses(
-            "slow-pull", any(each.slow_pull for each in hosts)
+    def is_excused(self, rollout: Rollout, *hosts: Host) -> bool:
+        """Whether one of these hosts has an excuse for being late for the current revision."""
+        late = (
+            cause
+            for host in hosts
+            for cause, at in sorted(host.disturbances.items())
+            if cause not in LEAVE_NO_TRACE or not host.workable or not self.known(at, at=rollout.revised_at)
         )
+        cause = next(late, "")
+        return self.excuses(f"late-by-{cause}", cause) or self.excuses("slow-pull", any(it.slow_pull for it in hosts))
 
     @property
     def now(self) -> float:

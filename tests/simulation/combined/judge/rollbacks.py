@@ -43,9 +43,8 @@ class Rollbacks(Check):
     def published(self, rollout: Rollout) -> Problems:
         if not rollout.withdrawn or rollout.deleting or not self.record.known(self.record.acted_at):
             return
-        if self.record.known(rollout.edited_at) and (
-            "Ready" in rollout.conditions or "RolledBack" not in rollout.conditions
-        ):
+        shown = "Stalled" if rollout.has_lost_target else "RolledBack"
+        if self.record.known(rollout.edited_at) and ("Ready" in rollout.conditions or shown not in rollout.conditions):
             yield f"RBK-6 unannounced: {rollout.name} is rolled back, and reports {sorted(rollout.conditions)}"
         for host in self.record.nodes() if rollout.is_rolled_back else ():
             if host.workable and rollout.selects(host) and (rollout.missing(host) or host.cordoned_by(rollout.name)):

@@ -2,7 +2,7 @@
 
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.check import Check, Problems, names
-from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run
+from tests.simulation.combined.judge.record import CAN_FAIL, Change, Host, Record, Rollout, Run
 
 IDLE = 420.0
 """Longer than any verification, soak or reboot confirmation in these histories."""
@@ -32,10 +32,12 @@ class Stranding(Check):
         record = self.record
         if not host.workable or host.ailments or any(host.reported(each) == "erroring" for each in record.rollouts):
             return False
-        # A node that had failed or was set aside must be admitted again, which can take long (WIN-2, ROL-10a).
-        if host.disturbed_at > min(each.started_at for each in host.changes.values()):
+        if not record.known(max(record.acted_at, *(each.active_at for each in record.nodes())), after=IDLE):
             return False
-        return record.known(max(record.acted_at, *(each.active_at for each in record.nodes())), after=IDLE)
+        # A node that had failed or was set aside must be admitted again, which can take long (WIN-2, ROL-10a).
+        since = min(each.started_at for each in host.changes.values())
+        causes = host.causes(*CAN_FAIL, "hold", "ignore", "pdb", "uncordon", "user", since=since)
+        return not (causes and record.excuses(f"readmitted-after-{causes[0]}", True))
 
     def _returned(self, rollout: Rollout, host: Host) -> Problems:
         """WIN-4."""
@@ -98,7 +100,7 @@ class Stranding(Check):
             and rollout.missing(each)
             and record.policies_of(each) == record.policies_of(host)
         ]
-        waiting = [each for each in waiting if host not in passed_over and not record.is_excused(each, host)]
+        waiting = [each for each in waiting if host not in passed_over and not record.is_excused(rollout, each, host)]
         if waiting and not record.excuses("outage", record.outages):
             yield f"GUA-6 superseded: {host.name} is changed again before {names(waiting)} had a turn"
 

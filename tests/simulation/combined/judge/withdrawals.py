@@ -67,7 +67,7 @@ class Withdrawals(Check):
             if holds and is_known and host.joined_at < earlier.rolled_back_at:
                 yield f"RBK-6 successor: {rollout.name} starts on {host.name} while {earlier.name} is rolled back"
 
-    def rebooted(self, host: Host) -> Problems:
+    def powered_off(self, host: Host) -> Problems:
         for key in [key for key in (*self._live, *self._needs_reboot) if key[0] is host]:
             self._live.pop(key, None)
             if (content := host.installed.get(key[1:])) and content == self._needs_reboot.get(key):
