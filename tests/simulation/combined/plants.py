@@ -75,10 +75,6 @@ def _keeps_the_first_predecessors(real, self, snapshot, without=()):
     return vars(self).setdefault(f"turn of {snapshot.cr.name}", real(self, snapshot, without))
 
 
-def _waits(confirmation):
-    return confirmation.mode == confirmations.HOLD and confirmation.entry.state == "complete"
-
-
 def _is_always_edited(real, scope, entry):
     return real(scope, replace(entry, run=f"{entry.run}{scope.generation}"))
 
@@ -187,9 +183,9 @@ PLANTS = {
         "mixed/approval/operator-killed", "INS-7 canary", _returns(approvals, "awaits_interrupt", False)
     ),
     "nothing-holds-a-change": Plant(
-        "case/good-change-beside-a-long-stage",
+        "protected/config/pause",
         "RVT-3 reverted",
-        _wrapped(confirmation_writes, "_continues", lambda real, it, *rest: real(it, *rest) or _waits(it)),
+        _wrapped(confirmation_writes, "_continues", lambda real, it, *rest: real(it, *rest) or it.mode == "hold"),
     ),
     "reverted-runs-again": Plant(
         "case/cut-off-and-corrected", "RVT-6 again", _wrapped(confirmations, "_after_edit", _is_always_edited)

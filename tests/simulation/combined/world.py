@@ -296,7 +296,7 @@ class CombinedWorld(World):
         if moment.kind == "Job" and moment.old is None:
             self.ordered_at[moment.name] = moment.time
         elif moment.kind == "NodeWright":
-            self.observer.nodewright_written(moment.name, moment.new)
+            self.observer.nodewright_written(moment.name, moment.new, by_operator=moment.by_operator)
             rollout = self.record.rollouts.get(moment.name)
             if rollout and rollout.withdrawn:
                 self.reach("rolled-back" if rollout.is_rolled_back else "requested", self.record.nodes()[0])

@@ -77,11 +77,11 @@ class Failures(Check):
         """Only new work or the removal of what failed ends a halt. In these histories, `driver` is what fails."""
         before, self._wanted[rollout] = self._wanted.get(rollout, {}), rollout.wanted
         self._casualties[rollout] = set(rollout.failed)
-        self._repairable[rollout] = (
-            set(rollout.failed) if before.get("driver") != rollout.wanted.get("driver") else set()
-        )
         for host in self.record.nodes():
             self._note_casualty(rollout, host)
+        is_undone = before.get("driver") != rollout.wanted.get("driver")
+        erroring = (each for each in self._casualties[rollout] if each.reported(rollout.name) == "erroring")
+        self._repairable[rollout] = {each for each in erroring if is_undone and "pdb" not in each.disturbances}
         if "driver" not in rollout.wanted or any(before.get(name, ()) != each for name, each in rollout.wanted.items()):
             rollout.failed.clear()
         return ()

@@ -62,7 +62,7 @@ class Observer:
             self._close_if_over(rollout, host)
         self.call("time_passed")
 
-    def nodewright_written(self, name: str, stored: Any) -> None:
+    def nodewright_written(self, name: str, stored: Any, *, by_operator: bool) -> None:
         record = self.record
         if stored is None and name in record.restoring:
             return
@@ -77,7 +77,7 @@ class Observer:
             rollout.needed_approval = rollout.conditions.get("Waiting", {}).get("reason") == "ApprovalRequired"
         paused = any(stored.metadata.annotations.get(f"{KEY}/{key}") == "true" for key in ("pause", "disable"))
         rollout.manifest = spec(stored)
-        self._follow_rollback(rollout, stored.metadata.annotations)
+        self._follow_rollback(rollout, stored.metadata.annotations, by_operator=by_operator)
         manifest = (in_effect(rollout), paused, stored.metadata.deletion_timestamp is not None)
         if manifest != (rollout.spec, rollout.paused, rollout.deleting):
             if rollout.spec.get("health") != manifest[0].get("health"):
@@ -111,10 +111,13 @@ class Observer:
             rollout.rolled_back_at = earlier.rolled_back_at
         return rollout
 
-    def _follow_rollback(self, rollout: Rollout, annotations: dict[str, str]) -> None:
+    def _follow_rollback(self, rollout: Rollout, annotations: dict[str, str], *, by_operator: bool) -> None:
+        """Only a person cancels a rollback. If the operator removes the request, what was withdrawn stays so."""
         request, requests = annotations.get(f"{KEY}/rollback"), annotations.get(f"{KEY}/rollback-count", "")
+        is_cancelled = rollout.is_requested and not request and not by_operator
+        rollout.is_requested = bool(request)
         if rollout.has_lost_target and not rollout.requests:
-            rollout.requests, request = requests, "inherited"
+            rollout.requests = requests
         if request and requests != rollout.requests:
             rollout.has_lost_target = False
             self._note(f"{rollout.name} is rolled back: {request}")
@@ -128,7 +131,8 @@ class Observer:
         rollout.withdrawn = {
             name: each
             for name, each in rollout.withdrawn.items()
-            if request and is_still_withdrawn(each, rollout.target.get(name), written.get(name))
+            if not is_cancelled and name in rollout.differences
+            if is_still_withdrawn(each, rollout.target.get(name), written.get(name))
         }
 
     def node_written(self, name: str, node: Any, *, by_operator: bool) -> None:

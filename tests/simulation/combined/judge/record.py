@@ -234,6 +234,8 @@ class Rollout:
     created_at: float = NEVER
     replaces: "Rollout | None" = None
     """The deleted NodeWright of this name."""
+    is_requested: bool = False
+    """It has the annotation that asks for a rollback."""
     has_lost_target: bool = False
     """The rollback is that of the deleted NodeWright, whose revisions are gone."""
     needed_approval: bool = False
