@@ -1,21 +1,17 @@
-"""`kubectl nodewright …` as a person types it: the real kubectl, a user's rights, the operator at work (CLI-4 to
-CLI-12).
-"""
+"""`kubectl nodewright …` as a person types it: with a user's rights, and the operator at work (CLI-4 to CLI-12)."""
 
 import asyncio
 import json
 import os
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from controller_runtime.testing.control_plane import Cluster
 from controller_runtime.transport import AlreadyExists, Resource
 from tests.cluster.observer import KEY, NAMESPACE, POLICY
 from tests.cluster.scenario import Scenario, package, scenario
+from tests.forked import run_forked
 
 pytestmark = pytest.mark.needs("kubectl")
 
@@ -24,28 +20,14 @@ BINDING = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings", "Cl
 
 
 class Person:
-    """Somebody with kubectl, the plugin and one of our ClusterRoles."""
+    """Somebody with the plugin and one of our ClusterRoles. The tutorial's test lets kubectl start the plugin."""
 
-    def __init__(self, cluster: Cluster, kubeconfig: Path) -> None:
-        self._kubectl = cluster.kubectl_program
-        self._environment = {
-            **os.environ,
-            "KUBECONFIG": str(kubeconfig),
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-        }
+    def __init__(self, kubeconfig: Path) -> None:
+        self._environment = {**os.environ, "KUBECONFIG": str(kubeconfig)}
 
     async def types(self, *words: str, stdin: str = "", code: int = 0) -> str:
         """`kubectl nodewright WORDS`; standard output, or standard error where it is to fail."""
-        done = await asyncio.to_thread(
-            subprocess.run,
-            [str(self._kubectl), "nodewright", *words],
-            input=stdin,
-            capture_output=True,
-            text=True,
-            timeout=300,
-            check=False,
-            env=self._environment,
-        )
+        done = await asyncio.to_thread(run_forked, *words, program="plugin", stdin=stdin, env=self._environment)
         assert done.returncode == code, (
             f"kubectl nodewright {' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
         )
@@ -76,7 +58,7 @@ async def person(s: Scenario, role: str, account: str = "") -> Person:
         except AlreadyExists:
             continue
     cluster = s.stage.cluster
-    return Person(cluster, await asyncio.to_thread(cluster.service_account_kubeconfig, NAMESPACE, account))
+    return Person(await asyncio.to_thread(cluster.service_account_kubeconfig, NAMESPACE, account))
 
 
 async def reasons(who: Person, name: str) -> dict[str, str]:

@@ -3,6 +3,7 @@ texts.
 """
 
 import contextlib
+import functools
 import io
 import json
 import shlex
@@ -12,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
+import typer
 
 from controller_runtime.testing.api_server import ADMINISTRATOR, ApiServer, EmbeddedClient, User
 from controller_runtime.transport import Forbidden
@@ -184,7 +186,7 @@ class World:
         code = 0
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-                application(with_operator=False)(shlex.split(line), prog_name="kubectl nodewright")
+                _plugin()(shlex.split(line), prog_name="kubectl nodewright")
         except SystemExit as ended:
             code = int(ended.code or 0)
         finally:
@@ -201,6 +203,12 @@ class World:
         return [
             each for each in self.requests if not each.startswith("GET") and not each.endswith("/selfsubjectreviews")
         ]
+
+
+@functools.cache
+def _plugin():
+    """Building the command tree takes longer than most commands."""
+    return typer.main.get_command(application(with_operator=False))
 
 
 def entry(

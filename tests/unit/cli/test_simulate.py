@@ -18,6 +18,8 @@ from typing import Any
 
 import pytest
 
+from tests.forked import run_forked
+
 MANIFEST = """\
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
@@ -33,8 +35,12 @@ spec:
 
 
 def simulate(*arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-m", "nodewright", "simulate", *arguments]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=300, check=False)
+    return run_forked("simulate", *arguments, stdin=stdin)
+
+
+def printed_by_a_new_python(*arguments: str) -> str:
+    """Its strings have other hashes than those of `simulate`."""
+    return subprocess.check_output([sys.executable, "-m", "nodewright", "simulate", *arguments], text=True, timeout=300)
 
 
 @pytest.fixture
@@ -86,8 +92,9 @@ spec: {deploymentPolicy: growing, packages: {aa: {version: 1.0.0, image: example
 @pytest.mark.parametrize("output", ["text", "json"])
 def test_the_same_seed_gives_the_same_bytes(manifest: str, output: str) -> None:
     """CLI-13: in every format, so the seconds that it took are told on a terminal only."""
-    first, second, other = (simulate(manifest, "--nodes", "3", "-o", output, "--seed", seed).stdout for seed in "112")
-    assert first == second != other
+    arguments = (manifest, "--nodes", "3", "-o", output, "--seed")
+    assert printed_by_a_new_python(*arguments, "1") == simulate(*arguments, "1").stdout
+    assert simulate(*arguments, "1").stdout != simulate(*arguments, "2").stdout
 
 
 def test_what_hangs_ends_the_simulation_too(manifest: str) -> None:

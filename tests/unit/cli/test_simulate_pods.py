@@ -1,12 +1,12 @@
 """`nodewright simulate` with workload pods: which budgets hold a rollout, and for how long (CLI-13, INT-7)."""
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
+
+from tests.unit.cli.test_simulate import simulate
 
 MANIFEST = """\
 apiVersion: nodewright.nvidia.com/v1alpha1
@@ -21,11 +21,6 @@ spec:
     tuning: {version: 1.2.3, image: ghcr.io/x/tuning, interrupt: {type: noop}}
 """
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "u", "controller": True}
-
-
-def simulate(*arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-m", "nodewright", "simulate", *arguments]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=300, check=False)
 
 
 @pytest.fixture

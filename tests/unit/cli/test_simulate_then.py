@@ -1,11 +1,12 @@
 """`nodewright simulate --then FILE@TIME`: a manifest applied in the middle, as `kubectl apply` does (CLI-13)."""
 
+import json
 import re
 from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.test_simulate import MANIFEST, result, simulate
+from tests.unit.cli.test_simulate import MANIFEST, printed_by_a_new_python, result, simulate
 
 POLICY = """\
 apiVersion: nodewright.nvidia.com/v1alpha1
@@ -42,7 +43,7 @@ def test_in_the_middle_of_a_rollout_the_new_version_replaces_what_runs(old: str,
     new = _written(tmp_path / "new.yaml", MANIFEST.replace("1.2.3", "1.3.0"))
     arguments = (old, "--nodes", "4", "--then", f"{new}@20s")
     found = result(*arguments)
-    assert found == result(*arguments)
+    assert found == json.loads(printed_by_a_new_python("-o", "json", *arguments))
     (demo,) = found["nodewrights"]
     assert (demo["status"], demo["nodes"]) == ("complete", {"complete": 4})
     stages = {(s["package"], s["version"], s["stage"]) for s in demo["stages"]}

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.forked import run_forked
 from tests.unit.docs.pages import PAGES, ROOT, blocks, page, rows, words
 
 _OF_THIS_RUN = re.compile(r"[\d.]+ s elapsed, ")
@@ -64,15 +65,7 @@ def simulated(line: str, folder: Path) -> "subprocess.CompletedProcess[str]":
         (folder / f"{name}.yaml").write_text(_ROLLS_BACK.replace("VERSION", version), encoding="utf-8")
     if "next.yaml" in line:
         _make_next(folder)
-    return subprocess.run(
-        [sys.executable, "-m", "nodewright", "simulate", *words],
-        cwd=folder,
-        input=json.dumps(_FLEET) if before else "",
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=120,
-    )
+    return run_forked("simulate", *words, cwd=folder, stdin=json.dumps(_FLEET) if before else "")
 
 
 def _make_next(folder: Path) -> None:
