@@ -199,6 +199,12 @@ MOVED = {
     "nodewright.simulator.outcome:of_any_node": "nodewright.node_texts:of_any_node",
     "nodewright.simulator.rules": "controller_runtime.testing.rules",
     "nodewright.simulator.simulation_run:BOOT_SECONDS": "nodewright.simulator.durations:BOOT_SECONDS",
+    "nodewright.simulator.simulation_run:FUTILE_OPENINGS": "nodewright.simulator.simulation_end:FUTILE_OPENINGS",
+    "nodewright.simulator.simulation_run:HANGING_SECONDS": "nodewright.simulator.simulation_end:HANGING_SECONDS",
+    "nodewright.simulator.simulation_run:LOOK_SECONDS": "nodewright.simulator.simulation_end:LOOK_SECONDS",
+    "nodewright.simulator.simulation_run:NO_SUCCESS_SECONDS": "nodewright.simulator.simulation_end:NO_SUCCESS_SECONDS",
+    "nodewright.simulator.simulation_run:OFF_BEAT_SECONDS": "nodewright.simulator.simulation_end:OFF_BEAT_SECONDS",
+    "nodewright.simulator.simulation_run:STILL_SECONDS": "nodewright.simulator.simulation_end:STILL_SECONDS",
     "nodewright.simulator.virtual_time": "controller_runtime.testing.virtual_time",
     "nodewright.simulator.workload_pods": "controller_runtime.testing.workload_pods",
 }

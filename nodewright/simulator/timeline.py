@@ -118,7 +118,7 @@ class Timeline:
         The Unix times of the kubelets' events are converted to seconds since `epoch`.
         """
         self._now = now
-        self._epoch = epoch
+        self.epoch = epoch
         self._pods: dict[str, Span] = {}
         self.tracks: dict[str, dict[str, Track]] = {}
         """The history of each node, by NodeWright name and then by node name."""
@@ -144,7 +144,7 @@ class Timeline:
 
     def start(self, epoch: float) -> None:
         """Set the Unix time at which the rollout starts."""
-        self._epoch = epoch
+        self.epoch = epoch
 
     def edited(self, text: str) -> None:
         """Record that a manifest was applied."""
@@ -155,7 +155,7 @@ class Timeline:
 
     def ran(self, entry: Entry) -> Span | None:
         """Record an event from a simulated kubelet. If the event ends an attempt, return the attempt's `Span`."""
-        at = entry.time - self._epoch
+        at = entry.time - self.epoch
         if entry.event is Event.REBOOT:
             self.reboots.append((at, entry.node))
             return None
