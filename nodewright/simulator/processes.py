@@ -105,7 +105,8 @@ class Processes:
 
     def start(self, name: str, arguments: Sequence[str], *, environment: Mapping[str, str] | None = None) -> int:
         """Start the current Python interpreter with ``arguments`` and extra ``environment``. Return the process ID."""
-        inherited = {**os.environ, "PYTHONPATH": str(_CHECKOUT), "PYTHONSAFEPATH": "1", "PYTHONUNBUFFERED": "1"}
+        path = os.pathsep.join(filter(os.path.isabs, [str(_CHECKOUT), *os.getenv("PYTHONPATH", "").split(os.pathsep)]))
+        inherited = {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1", "PYTHONUNBUFFERED": "1"}
         pid = self._keeper.start(
             name, [sys.executable, *arguments], log=self.log(name), environment={**inherited, **(environment or {})}
         )

@@ -1,6 +1,7 @@
 """The playground, used from a shell with the real kubectl."""
 
 import json
+import os
 import re
 from pathlib import Path
 from typing import Final
@@ -16,13 +17,22 @@ STEP: Final = re.compile(r"^```sh\n((?:(?!```).*\n)*)```\n(?:\n```text\n((?:(?!`
 """A block of commands, and the output that is shown directly below it."""
 
 
-def test_the_tutorial_works_as_written(tmp_path: Path) -> None:
-    """SAF-1, CLI-19a, RVT-6: each block succeeds and prints what the page shows, but for spacing. `…` is any text."""
+def test_the_tutorial_works_as_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """SAF-1, CLI-19a, RVT-6: each block succeeds and prints what the page shows, but for spacing. `…` is any text.
+
+    The hosts count down only in the block that waits for the revert, so no result depends on the machine's speed.
+    """
+    clock_runs = tmp_path / "clock-runs"
+    monkeypatch.setenv("HOSTS_CLOCK_RUNS", str(clock_runs))
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).with_name("held_clock")), prepend=os.pathsep)
     steps = STEP.findall(page("tutorial"))[2:]  # after the installation and the playground
     assert len(steps) == len(blocks(page("tutorial"), "sh")) - 2 > 0
     with playground(blocks(page("tutorial"), "sh")[1], tmp_path) as terminal:
         for script, shown in steps:
+            if "Reverted" in shown:
+                clock_runs.touch()
             printed = terminal(script)
+            clock_runs.unlink(missing_ok=True)
             parts = [" ".join(part.split()) for part in re.split("[…\n]", shown)]
             assert [part for part in parts if part not in printed] == []
         cordons = [
@@ -32,6 +42,7 @@ def test_the_tutorial_works_as_written(tmp_path: Path) -> None:
     assert list(tmp_path.glob("*.html"))
 
 
+@pytest.mark.slow
 def test_the_hosts_take_the_rules_of_simulate_and_a_list_can_be_applied(tmp_path: Path) -> None:
     """CLI-19a, INS-10, HLT-12"""
     document = manifest(os={"host": {"sysctls": {"vm.swappiness": 1}}})
