@@ -7,9 +7,6 @@ everywhere.
 """
 
 import argparse
-import gc
-import logging
-import os
 import sys
 import time
 from collections.abc import Iterable, Iterator
@@ -19,8 +16,8 @@ from itertools import islice
 from multiprocessing import get_context
 from pathlib import Path
 
-from controller_runtime.memory import THRESHOLDS
 from nodewright.engine.cache import limit
+from tests.simulation.command import prepare_process
 from tests.simulation.plants import planted
 from tests.simulation.scenario import Scenario, draw
 from tests.simulation.shrink import shrunk
@@ -32,9 +29,7 @@ REGRESSIONS = Path(__file__).parent / "regressions"
 def main() -> int:
     """See the module."""
     arguments = _arguments()
-    if os.environ.get("PYTHONHASHSEED") != "0":
-        command = [sys.executable, "-m", "tests.simulation", *sys.argv[1:]]
-        os.execve(sys.executable, command, {**os.environ, "PYTHONHASHSEED": "0"})
+    prepare_process(logs=arguments.tell and arguments.play is not None)
     if arguments.portions:
         limit.NODE_LIMIT = arguments.portions
     if arguments.play is not None:
@@ -78,8 +73,6 @@ def _arguments() -> argparse.Namespace:
 
 def one(seed: int, plant: str) -> tuple[Report, float]:
     """Play a seed; with the CPU seconds it took."""
-    logging.disable(logging.CRITICAL)
-    gc.set_threshold(*THRESHOLDS)  # as in the operator's own process
     begun = time.process_time()
     with planted(plant):
         report = play(draw(seed))
@@ -104,8 +97,6 @@ def _print(report: Report, spent: float) -> None:
 
 
 def _play_files(arguments: argparse.Namespace) -> int:
-    if not arguments.tell:
-        logging.disable(logging.CRITICAL)
     failed = 0
     for path in arguments.play:
         with planted(arguments.plant):
@@ -119,7 +110,6 @@ def _play_files(arguments: argparse.Namespace) -> int:
 
 
 def _shrink(seed: int, plant: str) -> None:
-    logging.disable(logging.CRITICAL)
     with planted(plant):
         small, report = shrunk(draw(seed))
     name = REGRESSIONS / f"{report.kind}-{seed}{'-' + plant if plant else ''}.json"

@@ -1,304 +1,166 @@
-"""Bugs to plant, by name: each is a mutation of the product for the time of a run. The tests prove that each is found.
+"""Bugs to plant in the fault histories. Each takes away one thing that the design relies on, and must be found."""
 
-Each takes away one thing that the design relies on, and says which.
-"""
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace as replace_fields
 
-import contextlib
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager
-from dataclasses import replace
-from typing import Any, Final
-from unittest import mock
-
-import msgspec
+from msgspec.structs import replace
 
 from controller_runtime.cache import Store
 from controller_runtime.cache.store import _number
 from controller_runtime.cache.tombstones import Tombstones
 from controller_runtime.election import Fence
 from nodewright.engine import constraints
-from nodewright.engine.node import evaluation, install_lane, job_views, recording, startable
+from nodewright.engine.node import evaluation, evidence, install_lane, recording, startable, version_changes
 from nodewright.engine.node.facts import Outcome
-from nodewright.engine.node.job_views import JobView
-from nodewright.engine.node.progress import PackageFacts, Progress
-from nodewright.engine.rollout import batch
-from nodewright.engine.rollout import members as members_module
-from nodewright.engine.rollout.members import Members
-from nodewright.engine.status import status as status_module
-from nodewright.engine.steps import batches as batches_step
-from nodewright.engine.steps import evaluate as evaluate_step
-from nodewright.model.node_plan import JobDelete, NodePatch, NodePlan
-from nodewright.model.node_state import Entry
-from nodewright.model.objects import Node, Pod
+from nodewright.engine.node.progress import Progress
+from nodewright.engine.rollout import cohorts
+from nodewright.engine.status import status
+from nodewright.engine.steps import batches, evaluate
+from nodewright.model.node_plan import JobDelete
+from nodewright.model.node_state import Stage
 from nodewright.operator.writes import node_patch, status_writer
 from nodewright.operator.writes.job_writes import JobWrites
 from nodewright.operator.writes.node_sequence import NodeSequence
 from nodewright.operator.writes.node_writes import NodeWrites
-from nodewright.operator.writes.status_writer import StatusWriter
 from nodewright.operator.writes.write_memory import WriteMemory
-from tests.simulation.plants_of_drains import PLANTS_OF_DRAINS
-from tests.simulation.plants_of_safety import PLANTS_OF_SAFETY
-
-Plant = Callable[[], AbstractContextManager[object]]
+from tests.simulation.planting import Bug, replaced, returns, together, wrapped
+from tests.simulation.plants_of_drains import PLANTS_OF_DRAINS, slot_is_free
 
 
-@contextlib.contextmanager
-def planted(name: str) -> Iterator[None]:
+def planted(name: str) -> AbstractContextManager[object]:
     """With that bug; "" is none."""
-    if not name:
-        yield
-        return
-    with PLANTS[name]():
-        yield
+    return PLANTS[name]() if name else nullcontext()
 
 
-def _mark_before_state() -> AbstractContextManager[object]:
-    """JOB-3: state first, mark second."""
-    carry_out = NodeSequence.carry_out
+async def _marks_first(carry_out, self, cr, plan, memory, tally):
+    for mark in plan.marks:
+        await self._jobs.mark(mark, tally)
+    return await carry_out(self, cr, replace(plan, marks=()), memory, tally)
 
-    async def turned(self: NodeSequence, cr: Any, plan: NodePlan, memory: Any, tally: Any) -> float | None:
-        for mark in plan.marks:
-            await self._jobs.mark(mark, tally)
-        return await carry_out(self, cr, msgspec.structs.replace(plan, marks=()), memory, tally)
 
-    return mock.patch.object(NodeSequence, "carry_out", turned)
-
-
-def _job_before_entry() -> AbstractContextManager[object]:
-    """LIF-12: the entry with its run comes before the Job."""
-    carry_out = NodeSequence.carry_out
-
-    async def turned(self: NodeSequence, cr: Any, plan: NodePlan, memory: Any, tally: Any) -> float | None:
-        for create in plan.creates:
-            await self._jobs.create(cr, plan.node.name, create, memory, tally)
-        return await carry_out(self, cr, msgspec.structs.replace(plan, creates=()), memory, tally)
-
-    return mock.patch.object(NodeSequence, "carry_out", turned)
-
-
-def _blind_patches() -> AbstractContextManager[object]:
-    """CON-11: each patch tests the UID and the old values."""
-    operations = node_patch.operations
-
-    def blind(node: Node, patch: NodePatch, *, resource_version: str) -> list[dict[str, Any]]:
-        tested = operations(node, patch, resource_version=resource_version)
-        return [one for one in tested if one["op"] != "test"]
-
-    return mock.patch.object(node_patch, "operations", blind)
-
-
-def _forgotten_dead() -> AbstractContextManager[object]:
-    """Trap 36: a late answer about an object that is gone revives nothing."""
-
-    def observe(self: Store[Any], raw: bytes) -> Any:
-        item = self._decoder.decode(raw)
-        self._notify(self._accept(item.metadata.key, item, _number(item.metadata.resource_version)))
-        return self._objects.get(item.metadata.key, item)
-
-    stack = contextlib.ExitStack()
-    stack.enter_context(mock.patch.object(Tombstones, "refuses", return_value=False))
-    stack.enter_context(mock.patch.object(Store, "observe", observe))
-    return stack
-
-
-def _no_relist_difference() -> AbstractContextManager[object]:
-    """Traps 5, 6: what a list does not hold any more is gone."""
-    replaced = Store.replace
-
-    def keeping(self: Store[Any], items: Mapping[str, Any], resource_version: str, **options: Any) -> None:
-        replaced(self, items, resource_version, unreadable=list(self.keys()))
-
-    return mock.patch.object(Store, "replace", keeping)
-
-
-def _own_writes_unseen() -> AbstractContextManager[object]:
-    """Trap 35, B160: every answer goes into the store at once."""
-    return mock.patch.object(Store, "observe", lambda self, raw: self._decoder.decode(raw))
-
-
-def _waiting_not_counted() -> AbstractContextManager[object]:
-    """ROL-10, B11: a member between two of its stages keeps its slot."""
-    sort_members = members_module.sort_members
-
-    def sorted_badly(*arguments: Any) -> Members:
-        members = sort_members(*arguments)
-        waiting = sum(1 for cohort in members.under_way for one in cohort.nodes.values() if not one.unfinished)
-        members.slots -= waiting
-        members.undecided = max(0, members.undecided - waiting)
-        return members
-
-    return mock.patch.object(batch, "sort_members", sorted_badly)
-
-
-def _no_fence() -> AbstractContextManager[object]:
-    """Trap 33: whoever writes asks first whether it still leads."""
-    return mock.patch.object(Fence, "check")
-
-
-def _terminating_is_gone() -> AbstractContextManager[object]:
-    """JOB-8, B22: a Job that is being deleted still has its name, and perhaps a pod."""
-    view_jobs = job_views.view_jobs
-
-    def without(scope: Any, node: Node, jobs: Any, *rest: Any) -> job_views.NodeJobs:
-        return view_jobs(scope, node, tuple(j for j in jobs if j.metadata.deletion_timestamp is None), *rest)
-
-    return mock.patch.object(evaluate_step, "view_jobs", without)
-
-
-def _fresh_run_each_time() -> AbstractContextManager[object]:
-    """LIF-12: an entry that is due keeps its run, so that the same Job is made again."""
-    package_facts = install_lane.package_facts
-
-    def forgetful(*arguments: Any, **options: Any) -> PackageFacts:
-        found = package_facts(*arguments, **options)
-        return msgspec.structs.replace(found, run="") if found.progress is Progress.DUE else found
-
-    return mock.patch.object(startable, "package_facts", forgetful)
-
-
-def _any_run_speaks() -> AbstractContextManager[object]:
-    """LIF-12a: a Job speaks only for the entry with its run."""
-
-    def speaks(view: JobView, entry: Entry) -> bool:
-        return entry.stage is view.claim.stage
-
-    stack = contextlib.ExitStack()
-    for module in (recording, install_lane, evaluation):
-        if hasattr(module, "speaks_for"):
-            stack.enter_context(mock.patch.object(module, "speaks_for", speaks))
-    return stack
-
-
-def _pick_apart() -> AbstractContextManager[object]:
-    """ROL-13: the pick comes in the same patch as the first entry."""
-    patch = NodeWrites.patch
-
-    async def without(self: NodeWrites, plan: NodePlan, tally: Any) -> None:
-        if plan.patch is not None and plan.creates:
-            kept = {k: v for k, v in plan.patch.annotations.items() if "/pick_" not in k}
-            plan = msgspec.structs.replace(plan, patch=msgspec.structs.replace(plan.patch, annotations=kept))
-        await patch(self, plan, tally)
-
-    return mock.patch.object(NodeWrites, "patch", without)
-
-
-def _refusal_is_failure() -> AbstractContextManager[object]:
-    """JOB-5: what the kubelet refused or lost proves nothing."""
-
-    def genuine(pod: Pod) -> bool:
-        return pod.status.phase == "Failed"
-
-    return mock.patch("nodewright.engine.node.evidence.is_genuine_failure", genuine)
-
-
-def _orphaned_marks() -> AbstractContextManager[object]:
-    """JOB-3: a finished Job is marked, by whichever operator finds it."""
-    mark = JobWrites.mark
-
-    async def once(self: JobWrites, one: Any, tally: Any) -> None:
-        if one.job.metadata.labels.get("nodewright.nvidia.com/stage") == "apply":
-            await mark(self, one, tally)
-
-    return mock.patch.object(JobWrites, "mark", once)
-
-
-def _turns_ignored() -> AbstractContextManager[object]:
-    """ROL-17: what comes first is finished first."""
-    others = [each for each in constraints.CONSTRAINTS if each is not constraints.predecessors.hold]
-    return mock.patch.object(constraints, "CONSTRAINTS", others)
-
-
-def _alone_worked_on() -> AbstractContextManager[object]:
-    """ROL-2, ROL-3: nothing is started on ignored and tainted nodes."""
-    evaluate = evaluate_step.evaluate  # type: ignore[attr-defined]
-
-    def blind(*arguments: Any) -> Any:
-        found = evaluate(*arguments)
-        outcome = None if found.outcome is Outcome.BLOCKED else found.outcome
-        return msgspec.structs.replace(found, ignored=False, untolerated=(), outcome=outcome)
-
-    return mock.patch.object(evaluate_step, "evaluate", blind)
-
-
-def _serial_forgotten() -> AbstractContextManager[object]:
-    """LIF-7: under `serial` one package at a time."""
-
-    def together(*arguments: Any, **options: Any) -> Any:
-        return startable.startable_of(*arguments, **{**options, "serial": False})
-
-    return mock.patch.object(evaluation, "startable_of", together)
-
-
-def _conditions_restamped() -> AbstractContextManager[object]:
-    """ROL-22, B08: a condition that reads as before keeps its time."""
-    merge = status_module.merge  # type: ignore[attr-defined]
-
-    def stamped(published: object, wanted: Any, **options: Any) -> list[dict[str, Any]]:
-        return merge([], wanted, **options)
-
-    return mock.patch.object(status_module, "merge", stamped)
-
-
-def _orders_from_live_members() -> AbstractContextManager[object]:
-    """ROL-14, B13: a number is above every one that was ever given."""
-    read = batches_step.read_rollout  # type: ignore[attr-defined]
-
-    def forgetful(*arguments: Any, **options: Any) -> Any:
-        found = read(*arguments, **{**options, "given": {}, "leaving": ()})
-        return replace(found, next_order=found.order_after_reset)
-
-    return mock.patch.object(batches_step, "read_rollout", forgetful)
-
-
-def _same_patch_again() -> AbstractContextManager[object]:
-    """Invariant 3: a status that is there already is not sent again, although the server would change nothing."""
-    difference = status_writer.difference  # type: ignore[attr-defined]
-
-    def always(before: Any, after: Any) -> Any:
-        return difference(before, after) or {"status": after["status"]}
-
-    async def publish(self: StatusWriter, name: str, lane: Any, *rest: Any) -> None:
-        lane.fruitless = b""
-        await original(self, name, lane, *rest)
-
-    original = StatusWriter._publish
-    stack = contextlib.ExitStack()
-    stack.enter_context(mock.patch.object(status_writer, "difference", always))
-    stack.enter_context(mock.patch.object(StatusWriter, "_publish", publish))
-    return stack
-
-
-def _swept_before_recorded() -> AbstractContextManager[object]:
-    """JOB-8, B25: a finished Job that is not recorded is never deleted."""
-
-    async def sweep(self: JobWrites, one: Any, tally: Any) -> None:
-        await self.delete(JobDelete(one.job, "swept"), WriteMemory(uid=""), tally)
-
-    return mock.patch.object(JobWrites, "mark", sweep)
-
-
-PLANTS: Final[dict[str, Plant]] = {
-    "mark-before-state": _mark_before_state,
-    "job-before-entry": _job_before_entry,
-    "blind-patches": _blind_patches,
-    "forgotten-dead": _forgotten_dead,
-    "no-relist-difference": _no_relist_difference,
-    "own-writes-unseen": _own_writes_unseen,
-    "waiting-not-counted": _waiting_not_counted,
-    "no-fence": _no_fence,
-    "terminating-is-gone": _terminating_is_gone,
-    "fresh-run-each-time": _fresh_run_each_time,
-    "any-run-speaks": _any_run_speaks,
-    "pick-apart": _pick_apart,
-    "refusal-is-failure": _refusal_is_failure,
-    "no-marks": _orphaned_marks,
-    "turns-ignored": _turns_ignored,
-    "alone-worked-on": _alone_worked_on,
-    "serial-forgotten": _serial_forgotten,
-    "conditions-restamped": _conditions_restamped,
-    "orders-from-live-members": _orders_from_live_members,
-    "same-patch-again": _same_patch_again,
-    "swept-before-recorded": _swept_before_recorded,
+async def _creates_first(carry_out, self, cr, plan, memory, tally):
+    for create in plan.creates:
+        await self._jobs.create(cr, plan.node.name, create, memory, tally)
+    return await carry_out(self, cr, replace(plan, creates=()), memory, tally)
+
+
+def _observes_the_dead(self, raw):
+    item = self._decoder.decode(raw)
+    self._notify(self._accept(item.metadata.key, item, _number(item.metadata.resource_version)))
+    return self._objects.get(item.metadata.key, item)
+
+
+def _keeps_everything(real, self, items, resource_version, **_):
+    real(self, items, resource_version, unreadable=list(self.keys()))
+
+
+def _without_terminating(view_jobs, scope, node, jobs, *rest):
+    return view_jobs(scope, node, tuple(job for job in jobs if job.metadata.deletion_timestamp is None), *rest)
+
+
+def _forgets_the_run(package_facts, *arguments, **options):
+    found = package_facts(*arguments, **options)
+    return replace(found, run="") if found.progress is Progress.DUE else found
+
+
+async def _without_pick(patch, self, plan, tally):
+    if plan.patch is not None and plan.creates:
+        kept = {key: value for key, value in plan.patch.annotations.items() if "/pick_" not in key}
+        plan = replace(plan, patch=replace(plan.patch, annotations=kept))
+    await patch(self, plan, tally)
+
+
+async def _marks_only_apply(mark, self, one, tally):
+    if one.job.metadata.labels.get("nodewright.nvidia.com/stage") == "apply":
+        await mark(self, one, tally)
+
+
+def _sees_no_obstacle(real, *arguments):
+    found = real(*arguments)
+    outcome = None if found.outcome is Outcome.BLOCKED else found.outcome
+    return replace(found, ignored=False, untolerated=(), outcome=outcome)
+
+
+def _forgets_numbers(read, *arguments, **options):
+    found = read(*arguments, **options | {"given": {}, "leaving": ()})
+    return replace_fields(found, next_order=found.order_after_reset)
+
+
+async def _forgets_fruitless(publish, self, name, lane, *rest):
+    lane.fruitless = b""
+    await publish(self, name, lane, *rest)
+
+
+async def _sweeps(self, one, tally):
+    await self.delete(JobDelete(one.job, "swept"), WriteMemory(uid=""), tally)
+
+
+def _upgrades_at_once(next_version, *arguments):
+    entry = next_version(*arguments)
+    return replace(entry, stage=Stage.UPGRADE if entry.upgrade_pending else entry.stage, upgrade_pending=False)
+
+
+PLANTS: dict[str, Bug] = {
+    # JOB-3: state first, mark second.
+    "mark-before-state": wrapped(NodeSequence, "carry_out", _marks_first),
+    # LIF-12: the entry with its run comes before the Job.
+    "job-before-entry": wrapped(NodeSequence, "carry_out", _creates_first),
+    # CON-11: each patch tests the UID and the old values.
+    "blind-patches": wrapped(
+        node_patch, "operations", lambda real, *a, **k: [one for one in real(*a, **k) if one["op"] != "test"]
+    ),
+    # Trap 36: a late answer about an object that is gone revives nothing.
+    "forgotten-dead": together(returns(Tombstones, "refuses", False), replaced(Store, "observe", _observes_the_dead)),
+    # Traps 5, 6: what a list does not hold any more is gone.
+    "no-relist-difference": wrapped(Store, "replace", _keeps_everything),
+    # Trap 35, B160: every answer goes into the store at once.
+    "own-writes-unseen": replaced(Store, "observe", lambda self, raw: self._decoder.decode(raw)),
+    # ROL-10, B11: a member between two of its stages keeps its slot.
+    "waiting-not-counted": slot_is_free(lambda node: not node.unfinished),
+    # Trap 33: whoever writes asks first whether it still leads.
+    "no-fence": returns(Fence, "check", None),
+    # JOB-8, B22: a Job that is being deleted still has its name, and perhaps a pod.
+    "terminating-is-gone": wrapped(evaluate, "view_jobs", _without_terminating),
+    # LIF-12: an entry that is due keeps its run, so that the same Job is made again.
+    "fresh-run-each-time": wrapped(startable, "package_facts", _forgets_the_run),
+    # LIF-12a: a Job speaks only for the entry with its run.
+    "any-run-speaks": together(
+        *(
+            replaced(module, "speaks_for", lambda view, entry: entry.stage is view.claim.stage)
+            for module in (recording, install_lane, evaluation)
+            if hasattr(module, "speaks_for")
+        )
+    ),
+    # ROL-13: the pick comes in the same patch as the first entry.
+    "pick-apart": wrapped(NodeWrites, "patch", _without_pick),
+    # JOB-5: what the kubelet refused or lost proves nothing.
+    "refusal-is-failure": replaced(evidence, "is_genuine_failure", lambda pod: pod.status.phase == "Failed"),
+    # JOB-3: a finished Job is marked, by whichever operator finds it.
+    "no-marks": wrapped(JobWrites, "mark", _marks_only_apply),
+    # ROL-17: what comes first is finished first.
+    "turns-ignored": replaced(
+        constraints, "CONSTRAINTS", [it for it in constraints.CONSTRAINTS if it is not constraints.predecessors.hold]
+    ),
+    # ROL-2, ROL-3: nothing is started on ignored and tainted nodes.
+    "alone-worked-on": wrapped(evaluate, "evaluate", _sees_no_obstacle),
+    # LIF-7: under `serial` one package at a time.
+    "serial-forgotten": wrapped(evaluation, "startable_of", lambda real, *a, **k: real(*a, **k | {"serial": False})),
+    # ROL-22, B08: a condition that reads as before keeps its time.
+    "conditions-restamped": wrapped(status, "merge", lambda real, _, wanted, **k: real([], wanted, **k)),
+    # ROL-14, B13: a number is above every one that was ever given.
+    "orders-from-live-members": wrapped(batches, "read_rollout", _forgets_numbers),
+    # Invariant 3: a status that is there already is not sent again, although the server would change nothing.
+    "same-patch-again": together(
+        wrapped(status_writer, "difference", lambda real, old, new: real(old, new) or {"status": new["status"]}),
+        wrapped(status_writer.StatusWriter, "_publish", _forgets_fruitless),
+    ),
+    # JOB-8, B25: a finished Job that is not recorded is never deleted.
+    "swept-before-recorded": replaced(JobWrites, "mark", _sweeps),
+    # SAF-1: a node that is out of service keeps its place in the budget.
+    "failed-frees-place": returns(cohorts, "is_out_of_service", False),
+    # SAF-5: a reboot is over when the node is back, not when its Job has succeeded.
+    "reboot-unconfirmed": replaced(evaluation, "follow_reboots", lambda settings, node, entries, jobs, **_: jobs),
+    # SAF-6: where no `apply` has succeeded, a higher version runs `apply` first.
+    "upgrade-without-apply": wrapped(version_changes, "_next_version", _upgrades_at_once),
     **PLANTS_OF_DRAINS,
-    **PLANTS_OF_SAFETY,
 }

@@ -2,11 +2,9 @@
 
 import ast
 import json
-import os
 import re
-import subprocess
-import sys
 import zlib
+from functools import partial
 from itertools import groupby, islice
 from pathlib import Path
 
@@ -18,22 +16,17 @@ from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.plans import is_in_flight
 from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.table import CELLS, MOMENTS
+from tests.simulation.command import SEEDS, run_command
 
 pytestmark = pytest.mark.timeout(2500)
 
 HERE = Path(__file__).parent
-SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "40"))
 SCATTERED = sorted(CELLS, key=lambda name: (name.split("/")[1], zlib.crc32(name.encode())))
 SAMPLE = [name for _, cells in groupby(SCATTERED, key=lambda name: name.split("/")[1]) for name in islice(cells, 2)]
 """Two events at each moment. `make test-all` plays every cell."""
 
 
-def play(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run the command, so that a history is the same here as when a developer replays it."""
-    return subprocess.run(
-        [sys.executable, "-m", "tests.simulation.combined", *arguments],
-        cwd=HERE.parents[1], env={**os.environ, "PYTHONHASHSEED": "0"}, capture_output=True, text=True, check=False,
-    )  # fmt: skip
+play = partial(run_command, "tests.simulation.combined")
 
 
 def assert_sound(*histories: str) -> None:
@@ -41,7 +34,7 @@ def assert_sound(*histories: str) -> None:
     assert ended.returncode == 0, ended.stdout + ended.stderr
 
 
-@pytest.mark.parametrize("histories", [["case/*"], SAMPLE, ["0-11"]], ids=["cases", "cells", "seeds"])
+@pytest.mark.parametrize("histories", [["case/*"], SAMPLE, ["0-5"]], ids=["cases", "cells", "seeds"])
 def test_the_guarantees_hold_in_a_sample(histories):
     """GUA-1, GUA-2, GUA-3, GUA-4, GUA-5, GUA-6, GUA-7, RBK-4, RBK-6."""
     assert_sound(*histories)

@@ -41,6 +41,7 @@ def _deaf_to_the_old_operator() -> AbstractContextManager[Any]:
     return mock.patch.object(hold, "holders", return_value=())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("plant", "kind"), [(_stamp_first, "stamp"), (_deaf_to_the_old_operator, "hold")], ids=["stamp first", "deaf"]
 )

@@ -4,24 +4,18 @@ are found.
 Runs as a command of its own: strings hash the same there in every run, so that a seed that fails here fails everywhere.
 """
 
-import os
 import re
-import subprocess
-import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.simulation.command import SEEDS, run_command
 from tests.simulation.plants import PLANTS
 
-pytestmark = pytest.mark.timeout(
-    2500
-)  # the commands have deadlines of their own; in `nox -s clusters` they get little of the CPU
+pytestmark = pytest.mark.timeout(2500)  # in the background of `make test-all`, the commands get little of the CPU
 
 HERE = Path(__file__).parent
-ROOT = HERE.parents[1]
-SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "40"))
-"""So many seeds are played."""
 AT_A_TIME = 100
 """Seeds of one test, whose deadline must not depend on how many there are in all."""
 FOUND_WITHIN = 300
@@ -43,12 +37,7 @@ FOUND_AS = {
 """What must be reported for the bugs that prove the safety claims, so that no other claim finds them in their place."""
 
 
-def command(*arguments: str, hash_seed: str = "0") -> subprocess.CompletedProcess[str]:
-    environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
-    return subprocess.run(
-        [sys.executable, "-m", "tests.simulation", *arguments],
-        cwd=ROOT, env=environment, capture_output=True, text=True, check=False, timeout=2400,
-    )  # fmt: skip
+command = partial(run_command, "tests.simulation")
 
 
 @pytest.mark.slow

@@ -8,9 +8,7 @@ python -m tests.simulation.combined 0-499 '*/*/*' --processes 2
 import argparse
 import contextlib
 import fnmatch
-import gc
 import json
-import logging
 import os
 import re
 import sys
@@ -21,13 +19,13 @@ from itertools import chain, groupby
 from multiprocessing import get_context
 from pathlib import Path
 
-from controller_runtime.memory import THRESHOLDS
 from tests.simulation.combined.branches import played
 from tests.simulation.combined.cases import CASES
 from tests.simulation.combined.generator import draw
 from tests.simulation.combined.plants import PLANTS
 from tests.simulation.combined.scenario import Combined
 from tests.simulation.combined.table import CELLS, cell
+from tests.simulation.command import prepare_process
 from tests.simulation.world import Report
 
 
@@ -41,13 +39,10 @@ def main() -> int:
     parser.add_argument("--tell", action="store_true", help="print the timeline of each history that fails")
     parser.add_argument("--plant", choices=PLANTS, metavar="BUG", help="play with a planted bug")
     arguments = parser.parse_args()
-    if os.environ.get("PYTHONHASHSEED") != "0":
-        os.execve(sys.executable, sys.orig_argv, {**os.environ, "PYTHONHASHSEED": "0"})
+    prepare_process()
     names = list(dict.fromkeys(name for each in arguments.histories for name in _expand(each)))[:: arguments.every]
     if not names:
         parser.error("no history matches; a cell looks like plain/rebooting/taint")
-    logging.disable(logging.CRITICAL)
-    gc.set_threshold(*THRESHOLDS)
     kinds, failed, excused = defaultdict(list), 0, Counter()
     bug = PLANTS[arguments.plant].bug if arguments.plant else contextlib.nullcontext
     with bug(), get_context("fork").Pool(arguments.processes) as pool:

@@ -1,9 +1,7 @@
 """Bugs to plant in the engine. Each names a history that shows it, and the kind of problem that must be reported."""
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, contextmanager
-from typing import Any, NamedTuple
-from unittest import mock
+from contextlib import contextmanager
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -27,32 +25,13 @@ from nodewright.engine.writes import confirmations as confirmation_writes
 from nodewright.model import rollback_target
 from nodewright.model.rollback import Rollback
 from nodewright.model.rollback_edits import Difference
-
-Bug = Callable[[], AbstractContextManager[object]]
+from tests.simulation.planting import Bug, returns, wrapped
 
 
 class Plant(NamedTuple):
     history: str
     kind: str
     bug: Bug
-
-
-def _returns(owner: object, name: str, value: object) -> Bug:
-    return lambda: mock.patch.object(owner, name, return_value=value)
-
-
-def _wrapped(owner: object, name: str, wrapper: Callable[..., object]) -> Bug:
-    """The wrapper gets the real function as its first argument."""
-
-    def bug() -> AbstractContextManager[object]:
-        real = getattr(owner, name)
-
-        def changed(*arguments: Any, **options: Any) -> object:
-            return wrapper(real, *arguments, **options)
-
-        return mock.patch.object(owner, name, changed)
-
-    return bug
 
 
 def _opens_no_domain(take, self, names):
@@ -68,7 +47,7 @@ def _numbers_by_compartment(number, found, picked, order):
 
 def _keeps_the_first_policy():
     first = {}
-    return _wrapped(batches, "by_policy", lambda real, policy, *rest: real(first.setdefault(0, policy), *rest))()
+    return wrapped(batches, "by_policy", lambda real, policy, *rest: real(first.setdefault(0, policy), *rest))()
 
 
 def _keeps_the_first_predecessors(real, self, snapshot, without=()):
@@ -82,7 +61,7 @@ def _is_always_edited(real, scope, entry):
 @contextmanager
 def _barrier_holds_claimed_nodes():
     """BUD-10 and GUA-6 each prevent this deadlock, so the bug removes both."""
-    with _returns(batches, "claimed_from_here_on", frozenset())(), _returns(Turn, "yields", False)() as replacement:
+    with returns(batches, "claimed_from_here_on", frozenset())(), returns(Turn, "yields", False)() as replacement:
         yield replacement
 
 
@@ -90,26 +69,26 @@ PLANTS = {
     "one-node-too-many": Plant(
         "case/new-version-while-all-soak",
         "GUA-2 unavailable",
-        _wrapped(ledger, "ceiling", lambda real, *a, **k: real(*a, **k) + 1),
+        wrapped(ledger, "ceiling", lambda real, *a, **k: real(*a, **k) + 1),
     ),
     "claims-open-no-domain": Plant(
-        "case/racks-one-at-a-time", "GUA-2 domains", _wrapped(room.Room, "take", _opens_no_domain)
+        "case/racks-one-at-a-time", "GUA-2 domains", wrapped(room.Room, "take", _opens_no_domain)
     ),
     "barrier-holds-claimed-nodes": Plant("case/barrier-arrives", "GUA-6 stranded", _barrier_holds_claimed_nodes),
     "window-ignored": Plant(
-        "case/superseded-between-windows", "GUA-2 window", _returns(windows, "is_disruptive", False)
+        "case/superseded-between-windows", "GUA-2 window", returns(windows, "is_disruptive", False)
     ),
-    "freeze-ignored": Plant("plain/apply/freeze-begins", "GUA-2 freeze", _returns(Calendar, "freeze", None)),
+    "freeze-ignored": Plant("plain/apply/freeze-begins", "GUA-2 freeze", returns(Calendar, "freeze", None)),
     "nothing-returned": Plant(
         "case/freeze-during-a-blocked-drain",
         "GUA-6 closing",
-        _wrapped(batches, "with_returns", lambda _, decided, *a, **k: decided),
+        wrapped(batches, "with_returns", lambda _, decided, *a, **k: decided),
     ),
-    "checks-always-pass": Plant("guarded/harm/gpus", "GUA-4 passed-gpus", _returns(phases, "run_checks", PASSES)),
+    "checks-always-pass": Plant("guarded/harm/gpus", "GUA-4 passed-gpus", returns(phases, "run_checks", PASSES)),
     "deleted-nodes-forgotten": Plant(
         "guarded/failed/node-deleted",
         "GUA-3 halt",
-        _wrapped(
+        wrapped(
             failures,
             "_resumed",
             lambda _, record, facts, __: replace(
@@ -120,89 +99,89 @@ PLANTS = {
     "fix-held-at-the-gate": Plant(
         "case/configuration-fixed",
         "GUA-7 needs-a-person",
-        _returns(config_updates, "_waits_for", "a node has not finished"),
+        returns(config_updates, "_waits_for", "a node has not finished"),
     ),
     "refilled-twice": Plant(
         "case/rolling",
         "GUA-1 budget-",
-        _wrapped(Batch, "_full", lambda real, self, more=0: real(self, more - self._common.rolling)),
+        wrapped(Batch, "_full", lambda real, self, more=0: real(self, more - self._common.rolling)),
     ),
     "pull-skipped": Plant(
         "case/rolling",
         "WRK-2 pull",
-        _wrapped(pulls, "_needs_pull", lambda real, situation, node: node.name != "n1" and real(situation, node)),
+        wrapped(pulls, "_needs_pull", lambda real, situation, node: node.name != "n1" and real(situation, node)),
     ),
-    "annotation-ignored": Plant("case/annotated-pod", "GUA-2 protected", _returns(drain, "annotated", ())),
-    "busy-node-cordoned": Plant("guarded/waiting/busy", "GUA-2 busy", _returns(busy_nodes, "defers", False)),
+    "annotation-ignored": Plant("case/annotated-pod", "GUA-2 protected", returns(drain, "annotated", ())),
+    "busy-node-cordoned": Plant("guarded/waiting/busy", "GUA-2 busy", returns(busy_nodes, "defers", False)),
     "no-autoscaler-protection": Plant(
-        "guarded/apply/delete", "WRK-9 autoscalers", _returns(workload_keys, "protection_changes", {})
+        "guarded/apply/delete", "WRK-9 autoscalers", returns(workload_keys, "protection_changes", {})
     ),
     "numbers-by-compartment": Plant(
-        "case/compartments-renamed", "orders", _wrapped(decisions, "_number", _numbers_by_compartment)
+        "case/compartments-renamed", "orders", wrapped(decisions, "_number", _numbers_by_compartment)
     ),
     "old-policy-kept": Plant("case/compartments-renamed", "ROL-16 compartments", _keeps_the_first_policy),
     "failures-free-their-places": Plant(
-        "plain/harm/fails-config", "GUA-1 budget-failed", _returns(Batch, "_used_up", None)
+        "plain/harm/fails-config", "GUA-1 budget-failed", returns(Batch, "_used_up", None)
     ),
     "failures-free-a-strategy": Plant(
-        "case/failures-under-a-strategy", "GUA-1 budget-strategy", _returns(Batch, "_used_up", None)
+        "case/failures-under-a-strategy", "GUA-1 budget-strategy", returns(Batch, "_used_up", None)
     ),
     "approval-counts-again": Plant(
         "case/approval-before-the-other-canary",
         "GUA-5 unapproved",
-        _wrapped(approvals, "spend", lambda _, record, value: record),
+        wrapped(approvals, "spend", lambda _, record, value: record),
     ),
     "way-back-is-rejected": Plant(
         "case/way-back-of-an-uninstallable-package",
         "GUA-7 advice-rejected",
-        _returns(earlier_versions, "_rollback", "apply the earlier manifest"),
+        returns(earlier_versions, "_rollback", "apply the earlier manifest"),
     ),
     "rollback-uninstalls-everywhere": Plant(
         "case/way-back-of-an-uninstallable-package",
         "RBK-4 needless-drain",
-        _wrapped(Rollback, "uninstalls", lambda _, self, entry: entry.version == "2.0.0" or entry.stage.is_uninstall),
+        wrapped(Rollback, "uninstalls", lambda _, self, entry: entry.version == "2.0.0" or entry.stage.is_uninstall),
     ),
     "any-edit-ends-a-rollback": Plant(
-        "back-version/config/edit-registry", "RBK-3 again", _returns(Difference, "remains_in", False)
+        "back-version/config/edit-registry", "RBK-3 again", returns(Difference, "remains_in", False)
     ),
     "revert-drops-the-reboot": Plant(
         "back-version/config/roll-back",
         "RBK-4 live",
-        _wrapped(package_work, "follow_undos", lambda _, scope, entries: entries),
+        wrapped(package_work, "follow_undos", lambda _, scope, entries: entries),
     ),
     "rollback-releases-successors": Plant(
-        "back-version/config/operator-killed", "RBK-6 successor", _returns(Turn, "behind_rollback", None)
+        "back-version/config/operator-killed", "RBK-6 successor", returns(Turn, "behind_rollback", None)
     ),
     "rollback-takes-every-package": Plant(
-        "back-stack/config/operator-killed", "RBK-3 lost-progress", _returns(rollback_target, "_with_progress", None)
+        "back-stack/config/operator-killed", "RBK-3 lost-progress", returns(rollback_target, "_with_progress", None)
     ),
     "skipped-interrupt-is-free": Plant(
-        "mixed/approval/operator-killed", "INS-7 unavailable", _returns(claims, "_skips_interrupt", False)
+        "mixed/approval/operator-killed", "INS-7 unavailable", returns(claims, "_skips_interrupt", False)
     ),
     "sysctl-is-a-canary": Plant(
-        "mixed/approval/operator-killed", "INS-7 canary", _returns(approvals, "awaits_interrupt", False)
+        "mixed/approval/operator-killed", "INS-7 canary", returns(approvals, "awaits_interrupt", False)
     ),
     "nothing-holds-a-change": Plant(
         "protected/config/pause",
         "RVT-3 reverted",
-        _wrapped(confirmation_writes, "_continues", lambda real, it, *rest: real(it, *rest) or it.mode == "hold"),
+        wrapped(confirmation_writes, "_continues", lambda real, it, *rest: real(it, *rest) or it.mode == "hold"),
     ),
     "reverted-runs-again": Plant(
-        "case/cut-off-and-corrected", "RVT-6 again", _wrapped(confirmations, "_after_edit", _is_always_edited)
+        "case/cut-off-and-corrected", "RVT-6 again", wrapped(confirmations, "_after_edit", _is_always_edited)
     ),
-    "reverted-frees-its-place": Plant("case/cut-off-and-corrected", "GUA-1 budget-", _returns(Batch, "_used_up", None)),
+    "reverted-frees-its-place": Plant("case/cut-off-and-corrected", "GUA-1 budget-", returns(Batch, "_used_up", None)),
     "sync-forgets-the-rollback": Plant(
-        "case/forced-sync-of-a-rollback", "GUA-3 withdrawn", _returns(inherited, "_left", None)
+        "case/forced-sync-of-a-rollback", "GUA-3 withdrawn", returns(inherited, "_left", None)
     ),
     "sync-forgets-the-canary": Plant(
-        "case/forced-sync-of-an-approval", "OTH-4 approval-skipped", _returns(notes, "_as_canary", None)
+        "case/forced-sync-of-an-approval", "OTH-4 approval-skipped", returns(notes, "_as_canary", None)
     ),
     "removal-halts-a-rollback": Plant(
         "case/repair-during-a-rollback",
         "RBK-5 removal-halt",
-        _wrapped(failures, "_in_rollback", lambda _, *given: replace(given[-1], withdrawn=False)),
+        wrapped(failures, "_in_rollback", lambda _, *given: replace(given[-1], withdrawn=False)),
     ),
-    "order-ignored": Plant("case/racks-behind-a-predecessor", "ROL-17 order", _returns(Turn, "_is_pending", False)),
-    "always-yields": Plant("plain/config/predecessor", "ROL-17 order", _returns(Turn, "yields", True)),
-    "stale-cache": Plant("plain/apply/predecessor", "cache ", _wrapped(Engine, "_turn", _keeps_the_first_predecessors)),
+    "order-ignored": Plant("case/racks-behind-a-predecessor", "ROL-17 order", returns(Turn, "_is_pending", False)),
+    "always-yields": Plant("plain/config/predecessor", "ROL-17 order", returns(Turn, "yields", True)),
+    "stale-cache": Plant("plain/apply/predecessor", "cache ", wrapped(Engine, "_turn", _keeps_the_first_predecessors)),
 }
