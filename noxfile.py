@@ -28,11 +28,12 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 _BIN = Path(sys.executable).parent
 _OLDEST_KUBERNETES = "1.30.3"
-_SHORT_SEEDS = 20
+_SHORT_SEEDS = 10
 _SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "500"))
 _CORES = os.cpu_count() or 1
 _SPREAD = ["-n", "auto", "--dist", "worksteal"]
 _UNIT = ["tests/unit", "tests/browser"]
+_FEW_EXAMPLES = {"NODEWRIGHT_FEW_EXAMPLES": "1"}
 # Several control planes share the machine: Go collects garbage less often, and each server takes half of the cores.
 _SHARED_CORES = {"GOGC": "300", "GOMAXPROCS": str(max(_CORES // 2, 1))}
 
@@ -112,8 +113,8 @@ def types(session: nox.Session) -> None:
 
 @nox.session
 def unit(session: nox.Session) -> None:
-    """Tests that need nothing but Python, without those marked `slow`."""
-    _pytest(session, _UNIT, *_SPREAD, "-m", "not slow")
+    """Tests that need nothing but Python, without those marked `slow`; property tests draw few examples."""
+    _pytest(session, _UNIT, *_SPREAD, "-m", "not slow", **_FEW_EXAMPLES)
 
 
 @nox.session
@@ -142,7 +143,7 @@ def cluster_control_plane(session: nox.Session) -> None:
 def chart(session: nox.Session) -> None:
     """The Helm chart against kustomize's manifests, its schema and a real control plane."""
     _build_control_plane(session)
-    _pytest(session, ["tests/chart"], *_SPREAD)
+    _pytest(session, ["tests/chart"], *_SPREAD, "-m", "not slow")
 
 
 def _play_seeds(session: nox.Session, start: int, stop: int) -> None:
@@ -152,7 +153,7 @@ def _play_seeds(session: nox.Session, start: int, stop: int) -> None:
 
 @nox.session(name="simulation-short")
 def simulation_short(session: nox.Session) -> None:
-    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 20
+    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 10
     seeds.
     """
     _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "not slow")
@@ -191,6 +192,13 @@ def cluster_slow(session: nox.Session) -> None:
     _cluster(session, "control-plane", "-m", "slow")
 
 
+@nox.session(name="chart-slow")
+def chart_slow(session: nox.Session) -> None:
+    """The chart's tests that are marked `slow`: the platform values on a real control plane."""
+    _build_control_plane(session)
+    _pytest(session, ["tests/chart"], "-m", "slow")
+
+
 @nox.session(name="cluster-embedded")
 def cluster_embedded(session: nox.Session) -> None:
     """Tests of behaviour on the embedded cluster; needs no Go."""
@@ -217,8 +225,8 @@ def faults(session: nox.Session) -> None:
 
 @nox.session(name="unit-slow")
 def unit_slow(session: nox.Session) -> None:
-    """The unit tests marked `slow`: long property, fuzz and kill tests."""
-    _pytest(session, _UNIT, *_SPREAD, "-m", "slow")
+    """The unit tests marked `slow`, and the property tests with all their examples."""
+    _pytest(session, _UNIT, *_SPREAD, "-m", "slow or hypothesis")
 
 
 @nox.session(venv_backend="venv", reuse_venv=True)
@@ -296,13 +304,14 @@ def simulation(session: nox.Session) -> None:
 
 @nox.session
 def clusters(session: nox.Session) -> None:
-    """`contract`, the cluster suite on both backends, `chart`, `faults` and `simulation`."""
+    """`contract`, the cluster suite on both backends, `chart`, `chart-slow`, `faults` and `simulation`."""
     for each in (
         "contract",
         "cluster-embedded",
         "cluster-control-plane",
         "cluster-slow",
         "chart",
+        "chart-slow",
         "faults",
         "simulation",
     ):

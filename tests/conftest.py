@@ -24,9 +24,12 @@ from controller_runtime.testing.control_plane import (
     find_programs,
 )
 from nodewright.simulator.installation import install
+from tests.examples import examples
 
 # How long a busy machine takes to draw or to try an example says nothing about the code.
-settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile(
+    "unhurried", max_examples=examples(100), deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("unhurried")
 
 _NEWEST_ONLY = [Path(__file__).with_name(name) for name in ("contract", "kubelets")]

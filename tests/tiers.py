@@ -42,7 +42,8 @@ TIERS = {
     "test-all": (
         _TEST,
         Step(
-            ("contract", "cluster-slow", "cluster-embedded", "cluster-oldest", "faults"), background="simulation-long"
+            ("contract", "cluster-slow", "chart-slow", "cluster-embedded", "cluster-oldest", "faults"),
+            background="simulation-long",
         ),
         Step(("unit-slow", "lowest", "other-pythons", "release", "workflows")),
     ),

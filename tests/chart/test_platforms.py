@@ -117,6 +117,7 @@ def test_an_installation_warns_about_each_image_that_is_not_published(helm, give
     assert ("WARNING" in notes) is bool(named)
 
 
+@pytest.mark.slow
 def test_a_real_api_server_applies_the_platform_values(helm, render, control_plane_programs):
     """The SCC right, the priority and the default resources of a package pod, and the token of the ServiceMonitor."""
     values = "openshift.enabled=true,hostNetwork=true,limitRange.enabled=true,limitRange.default.memory=1Gi"

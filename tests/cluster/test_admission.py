@@ -236,6 +236,7 @@ def test_legacy_objects_are_read_only_and_their_mirror_passes_admission(place: P
         place.kubectl("delete", "crd", skyhooks, policies, "--ignore-not-found", "--wait=false")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [keys.NODEWRIGHT_KIND, keys.DEPLOYMENT_POLICY_KIND])
 def test_what_is_refused_lint_refuses_and_what_is_let_in_the_engine_can_obey(place: Place, kind: str) -> None:
     """ADM-26: the laws of `tests/unit/operator/test_admission_laws.py`, with schema, defaults and webhooks as the API

@@ -19,7 +19,7 @@ from controller_runtime.http.certificates import Authority, Pair
 from nodewright.api import keys
 from tests.cluster.admission_place import PAUSED, ROOT, SECRET, SERVICE, SOUND, Place, eventually, packages
 
-pytestmark = pytest.mark.needs("kubectl")
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl")]
 NAMES: Final = [f"{SERVICE}.nodewright.svc"]
 BAD: Final = packages(Bad=SOUND)
 

@@ -9,7 +9,7 @@ from nodewright.simulator.installation import DEPLOY
 from tests.cluster.admission_place import SOUND, eventually, packages
 from tests.cluster.plugin import run_plugin
 
-pytestmark = pytest.mark.needs("kubectl", "authorisation")
+pytestmark = [pytest.mark.slow, pytest.mark.needs("kubectl", "authorisation")]
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
 

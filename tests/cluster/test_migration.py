@@ -29,6 +29,7 @@ def ours(s: Scenario, node: str) -> dict[str, str]:
     return {key: value for key, value in (found.annotations | found.labels).items() if key.startswith(f"{KEY}/")}
 
 
+@pytest.mark.slow
 @scenario(within=120, exclusive=True)
 async def test_a_finished_fleet_is_taken_over_and_runs_nothing(s: Scenario) -> None:
     """MIG-1, MIG-4, CON-7a: mirrored, adopted, complete, and not one stage again; the old keys are whole, the legacy
@@ -54,6 +55,7 @@ async def test_a_finished_fleet_is_taken_over_and_runs_nothing(s: Scenario) -> N
         assert await legacy.read(s.name) == before
 
 
+@pytest.mark.slow
 @scenario(within=150, exclusive=True)
 async def test_what_the_old_operator_did_while_it_was_put_back_does_not_run_again(s: Scenario) -> None:
     """MIG-4, MIG-5: a node that joined meanwhile is taken over too, and so is one whose keys of this operator were
@@ -105,6 +107,7 @@ async def test_while_the_old_operator_is_at_work_no_node_is_touched(s: Scenario)
         assert s.cr().condition("LegacyHold")["status"] == "False"  # type: ignore[index]
 
 
+@pytest.mark.slow
 @scenario(within=120, exclusive=True)
 async def test_a_hold_holds_new_nodes_of_everybody_and_lets_begun_ones_go_on(s: Scenario) -> None:
     """MIG-3: no node is taken over, of a NodeWright that was never a Skyhook neither."""
@@ -156,6 +159,7 @@ async def test_the_mirror_follows_and_never_writes_the_legacy_object(s: Scenario
         await s.until_status("complete", within=60)
 
 
+@pytest.mark.slow
 @scenario(within=90, exclusive=True)
 async def test_somebody_elses_nodewright_of_that_name_is_left_alone(s: Scenario) -> None:
     """MIG-1: without the stamp it is nobody's mirror; the other Skyhook is mirrored all the same."""
@@ -176,6 +180,7 @@ async def test_somebody_elses_nodewright_of_that_name_is_left_alone(s: Scenario)
         assert not s.ledger(cr=other)
 
 
+@pytest.mark.slow
 @scenario(within=90, exclusive=True)
 async def test_what_admission_refuses_is_not_mirrored_until_it_changes(s: Scenario) -> None:
     """MIG-1a: every fault in one Warning on the Skyhook."""
@@ -231,6 +236,7 @@ async def _exists(s: Scenario, resource: Resource) -> bool:
     return True
 
 
+@pytest.mark.slow
 @scenario(within=150, exclusive=True)
 async def test_the_old_copies_go_after_the_delay_and_nothing_else(s: Scenario) -> None:
     """MIG-5, MIG-4: keys, labels and conditions of the old operator, its pods, the old label of its ConfigMaps."""

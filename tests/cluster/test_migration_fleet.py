@@ -148,6 +148,7 @@ async def test_fifty_nodes_in_every_state_go_on_from_where_they_were(s: Scenario
         await s.patch_node(found["malformed"][0], annotations={f"nodeState_{s.name}": None})
 
 
+@pytest.mark.slow
 @scenario(within=120, exclusive=True)
 async def test_a_skyhook_that_rests_is_taken_over_and_rests_on(s: Scenario) -> None:
     """MIG-1, MIG-3, MIG-4: paused and disabled ones, and one without any status; state is kept, and work goes on when

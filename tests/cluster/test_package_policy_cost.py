@@ -10,6 +10,8 @@ from nodewright.api import keys
 from nodewright.simulator.installation import install
 from tests.cluster.policed import DIGEST, SETTINGS, TUNING, Policed, host, image
 
+pytestmark = pytest.mark.slow
+
 PACKAGES, SYSCTLS = 1000, 10000
 NAMES = ["".join(letters) for letters in itertools.product(string.ascii_lowercase, repeat=3)]
 KUBELET = {"type": "service", "services": ["kubelet"]}

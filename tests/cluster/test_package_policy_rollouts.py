@@ -10,6 +10,8 @@ from tests.cluster.admission_place import eventually, open_place
 from tests.cluster.plugin import run_plugin
 from tests.cluster.policed import NODEWRIGHTS, SCRIPT, SKYHOOKS, TUNING, Policed, image
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def policed(control_plane_programs):

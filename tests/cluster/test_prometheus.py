@@ -15,6 +15,8 @@ from tests.cluster.scenario import Scenario, package, scenario
 from tests.patience import eventually
 from tests.unit.monitoring.promql import panels, queries, rules
 
+pytestmark = pytest.mark.slow
+
 READER: Final = "prometheus-of-the-tests"
 QUIET: Final = {
     "Time until certificates expire",

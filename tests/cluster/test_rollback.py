@@ -57,7 +57,9 @@ async def gpus(s, node, count):
     await s.merge(NODE, node, {"status": {"capacity": {GPU: "8"}, "allocatable": {GPU: str(count)}}}, status=True)
 
 
-@pytest.mark.parametrize("change", ["version", "uninstall", "config"])
+@pytest.mark.parametrize(
+    "change", ["version", *(pytest.param(each, marks=pytest.mark.slow) for each in ("uninstall", "config"))]
+)
 def test_a_driver_that_costs_a_gpu_is_rolled_back_without_a_person(own, change):
     """RBK-3, RBK-4, RBK-6, RBK-7."""
     good = driver("1.0.0", uninstall=change == "uninstall")
@@ -123,6 +125,7 @@ def test_the_history_outlives_the_jobs_and_goes_with_the_nodewright(own):
     eventually(lambda: "/record-" not in kubectl("-n", "nodewright", "get", "controllerrevisions", "-o", "name"))
 
 
+@pytest.mark.slow
 def test_an_incident_with_a_taint_a_successor_a_moved_registry_and_a_revert(own):
     """RBK-2 to RBK-7: only the withdrawn version has the reboot."""
     guards = {"interruptionBudget": {"count": 1}, "health": HEALTH}
@@ -166,6 +169,7 @@ def test_an_incident_with_a_taint_a_successor_a_moved_registry_and_a_revert(own)
     own.call(play(Scenario(own, "incident")), within=600)
 
 
+@pytest.mark.slow
 def test_an_operator_without_the_permission_still_rolls_out(own):
     """RBK-1."""
     role = ("-n", "nodewright", "role", "nodewright-operator")

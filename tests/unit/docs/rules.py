@@ -4,6 +4,7 @@ A rule is defined in `docs/spec`, a trap in `docs/design/traps.md`, a case or an
 Relied on by `test_docs_rules`.
 """
 
+import ast
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -17,6 +18,7 @@ _DEFINED_RULE: Final = re.compile(rf"^- ((?:{_FAMILIES})-\d+[a-z]?) ", re.MULTIL
 _CASE: Final = re.compile(r"\bB\d{2,3}\b")
 _NUMBERED: Final = re.compile(r"\b(trap|invariant)s? (\d+(?:(?:, | and | to |, and )\d+)*)\b", re.IGNORECASE)
 _FOLDERS: Final = ("controller_runtime", "nodewright", "tests", "docs", "deploy")
+_SUITES: Final = ("unit", "browser", "promises", "cluster", "chart", "simulation")
 _SUFFIXES: Final = {".py", ".md", ".yaml", ".js", ".html", ".sh"}
 
 
@@ -63,6 +65,24 @@ def citations() -> Mapping[str, list[Path]]:
 def rules_with_a_test() -> set[str]:
     """The rules that some test names."""
     return {each for path in sorted((ROOT / "tests").rglob("*.py")) for each in _RULE.findall(_read(path))}
+
+
+def rules_in_make_test() -> set[str]:
+    """The rules that are named in the suites of `make test`, outside the tests and modules that are marked `slow`."""
+    paths = (path for suite in _SUITES for path in (ROOT / "tests" / suite).rglob("test_*.py"))
+    return {each for path in paths for each in _RULE.findall(without_slow_tests(_read(path)))}
+
+
+def without_slow_tests(source: str) -> str:
+    if "mark.slow" not in source:
+        return source
+    lines = source.splitlines()
+    for node in reversed(ast.parse(source).body):
+        if isinstance(node, ast.Assign) and re.match(r"pytestmark = .*mark\.slow", ast.unparse(node)):
+            return ""
+        if "pytest.mark.slow" in map(ast.unparse, getattr(node, "decorator_list", ())):
+            del lines[node.decorator_list[0].lineno - 1 : node.end_lineno]
+    return "\n".join(lines)
 
 
 def _texts() -> Iterator[Path]:

@@ -2,7 +2,15 @@
 
 import pytest
 
-from tests.unit.docs.rules import citations, cited, definitions, rules, rules_with_a_test
+from tests.unit.docs.rules import (
+    citations,
+    cited,
+    definitions,
+    rules,
+    rules_in_make_test,
+    rules_with_a_test,
+    without_slow_tests,
+)
 
 
 def test_everything_that_is_cited_exists() -> None:
@@ -21,6 +29,16 @@ def test_every_rule_is_named_by_a_test() -> None:
     assert sorted(set(rules()) - rules_with_a_test()) == [], (
         "name the rule in the test that proves it (CONTRIBUTING.md)"
     )
+
+
+def test_every_rule_keeps_a_test_in_make_test() -> None:
+    assert sorted(set(rules()) - rules_in_make_test()) == [], "keep one of its tests without the mark `slow`"
+
+
+def test_slow_tests_and_modules_do_not_count() -> None:
+    slow = "pytest.mark.slow"
+    assert without_slow_tests(f"@{slow}\ndef a(): 1\ndef b(): 2") == "def b(): 2"
+    assert without_slow_tests(f"pytestmark = [{slow}]\ndef b(): 2") == ""
 
 
 # Ids are put together here: they are to be read by `cited` only.

@@ -25,6 +25,7 @@ from nodewright.model.objects import ContainerState, ContainerStatus, ContainerW
 from nodewright.model.plan import MAX_BYTES
 from nodewright.operator.caches.stored_status import PublishedStatus
 from nodewright.operator.writes.merge_patch import difference
+from tests.examples import examples
 from tests.unit.engine.machines import replace
 from tests.unit.engine.world import CR_NAME, World, package
 
@@ -113,7 +114,7 @@ def publishable(world: World) -> dict[str, Any]:
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::hypothesis.errors.HypothesisWarning")  # of a failure whose texts are long
-@settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=examples(EXAMPLES), deadline=None, suppress_health_check=list(HealthCheck))
 @given(annotations, picks, annotations, words, statuses)
 def test_whatever_one_object_contains_the_others_go_on(
     state: str, pick: str, other: str, said: str, status: str

@@ -10,6 +10,7 @@ from nodewright.api import keys
 from nodewright.engine.plan import Engine
 from nodewright.model.objects import Condition, ContainerState, ContainerStatus, ContainerWaiting, OwnerReference
 from nodewright.model.times import rfc3339
+from tests.examples import examples
 from tests.unit.engine.histories import comparable
 from tests.unit.engine.machines import RUNNING, ended
 from tests.unit.engine.world import CR_NAME, World, package, replace
@@ -112,7 +113,7 @@ def at_work() -> World:
     return world
 
 
-@settings(max_examples=300, deadline=None, derandomize=True)
+@settings(max_examples=examples(300), deadline=None, derandomize=True)
 @example(in_turn(pod_is("Pending", ended(0), ended(1)), pods_go, pod_is("Pending", RUNNING)))
 @example(in_turn(pod_is("Pending", NO_IMAGE, RUNNING), disabled, disabled, pod_is("Pending", NO_IMAGE)))
 @given(

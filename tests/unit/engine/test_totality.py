@@ -28,6 +28,7 @@ from nodewright.model.objects import (
 )
 from nodewright.model.snapshot import CR, Answer
 from nodewright.model.write_key import job_key
+from tests.examples import examples
 from tests.unit.engine.histories import comparable
 from tests.unit.engine.machines import replace
 from tests.unit.engine.world import CR_NAME, SETTINGS, World, package
@@ -213,7 +214,7 @@ def worlds(draw: st.DrawFn) -> World:
     return world
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=examples(400), deadline=None)
 @given(worlds())
 def test_no_input_makes_a_plan_raise_and_equal_inputs_give_equal_plans(world: World) -> None:
     """Whatever stands there, a plan comes out, and the same one again; it stops itself only (invariant 5)."""
@@ -225,7 +226,7 @@ def test_no_input_makes_a_plan_raise_and_equal_inputs_give_equal_plans(world: Wo
         first.status.long_lists()
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(worlds())
 def test_a_plan_carried_out_leaves_nothing_to_do(world: World) -> None:
     """Trap 60, invariant 3: whatever stood there, some passes later the operator is silent."""

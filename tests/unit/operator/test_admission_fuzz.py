@@ -30,11 +30,12 @@ from nodewright.operator.admission.handlers import (
     VALIDATE_NODEWRIGHT,
     VALIDATE_POLICY,
 )
+from tests.examples import examples
 from tests.unit.operator.generated_objects import changed, documents
 from tests.unit.operator.reviewing import PATHS, Cluster, cr
 
 EXAMPLES = int(os.environ.get("FUZZ_EXAMPLES", "60"))
-MANY = settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck))
+MANY = settings(max_examples=examples(EXAMPLES), deadline=None, suppress_health_check=list(HealthCheck))
 NAME: Final = "hooks.ns.svc"
 WITHIN: Final = 5.0
 JSON: Final = "application/json"

@@ -26,6 +26,7 @@ from nodewright.api.deployment_policy import DeploymentPolicySpec, parse_policy_
 from nodewright.api.nodewright import NodeWrightSpec, parse_nodewright_spec
 from nodewright.api.shape import Fault
 from nodewright.api.validation import name_faults, validate_nodewright, validate_policy
+from tests.examples import examples
 from tests.unit.operator.generated_objects import documents, linted, sound_policies, sound_specs
 from tests.unit.operator.reviewing import Cluster, cr, policy
 
@@ -95,7 +96,7 @@ def specs(kind: str) -> st.SearchStrategy[Any]:
 
 
 EXAMPLES = int(os.environ.get("FUZZ_EXAMPLES", "40"))
-MANY = settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck))
+MANY = settings(max_examples=examples(EXAMPLES), deadline=None, suppress_health_check=list(HealthCheck))
 KINDS = sorted(SCHEMAS)
 
 

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from controller_runtime.cache import Change, Informer
 from controller_runtime.transport import TransportError
+from tests.examples import examples
 from tests.unit.runtime.widget_server import AHEAD, EXPIRED, WIDGETS, LoopClock, Widget, WidgetServer, status
 
 NAMES = st.sampled_from("abcd")
@@ -158,7 +159,7 @@ async def live(steps: list[tuple[Any, ...]], *, streaming: bool) -> None:
     assert len(asyncio.all_tasks()) == 1
 
 
-@settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=examples(300), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(steps=st.lists(STEPS, max_size=40), streaming=st.booleans())
 @example(steps=[("own put", "b", "red"), ("cut",), ("remove", "b"), ("forget",), ("late answer", 0)], streaming=False)
 @example(steps=[("put", "b", "red"), ("remove", "b"), ("wait", 0.001), ("late answer", 0)], streaming=False)

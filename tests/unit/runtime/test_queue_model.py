@@ -13,6 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from controller_runtime.queue import Backoff, QueueShutDown, WorkQueue
+from tests.examples import examples
 
 KEYS = st.sampled_from("abc")
 STEPS = st.lists(
@@ -103,7 +104,7 @@ def in_virtual_time(coroutine: Coroutine[None, None, None]) -> None:
         loop.close()
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(steps=STEPS, interval=st.sampled_from([0.0, 1.0]), run_seconds=st.sampled_from([0.0, 0.2, 1.2]))
 def test_no_interleaving_loses_a_key_or_runs_it_twice_at_once(
     steps: list[tuple[str, str, float, int]], interval: float, run_seconds: float

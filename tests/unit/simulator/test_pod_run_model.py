@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from controller_runtime.testing.kubelets.timing import Cause, Timing
 from controller_runtime.testing.ledger import Event
+from tests.examples import examples
 from tests.unit.simulator.pods import Driver, interrupt_pod, package_pod, workload_pod
 
 KINDS = ["succeed=0", "succeed=3", "fail=1", "hang", "hang,stubborn=true", "oom=1", "status_unknown=0", "evict=1"]
@@ -26,7 +27,7 @@ ACTS = st.lists(
 PODS = st.sampled_from([package_pod(), package_pod(activeDeadlineSeconds=20), interrupt_pod(), workload_pod()])
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(pod=PODS, rules=RULES, acts=ACTS, speed=st.sampled_from([1.0, 50.0]), held=st.booleans())
 def test_containers_run_one_after_another_and_each_start_ends_once(pod, rules, acts, speed, held) -> None:  # type: ignore[no-untyped-def]
     driver = Driver(pod, *rules, timing=Timing(speed=speed), held=held)

@@ -15,11 +15,12 @@ from controller_runtime.testing.api_server.objects.merge_schema import MergeSche
 from controller_runtime.testing.api_server.objects.patches import json_patch, merge_patch, strategic_merge_patch
 from controller_runtime.testing.api_server.objects.typed_objects import compare, merge
 from tests.contract.objects_cases import WIDGET_SCHEMA
+from tests.examples import examples
 
 NOW = datetime(2026, 5, 1, tzinfo=UTC)
 SCHEMA = MergeSchema.from_crd(WIDGET_SCHEMA)
 STRUCTURE = StructuralSchema.from_crd(WIDGET_SCHEMA)
-LAWS = settings(max_examples=50, deadline=None)
+LAWS = settings(max_examples=examples(50), deadline=None)
 
 NAMES = st.sampled_from(["a", "b", "c/d", "e~f", "0", "-"])
 SCALARS = st.one_of(st.booleans(), st.integers(-3, 3), st.sampled_from(["", "x", "y"]), st.sampled_from([0.5, 1.5]))
