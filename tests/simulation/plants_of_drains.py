@@ -17,8 +17,8 @@ from tests.simulation.planting import Bug, replaced, returns, together, wrapped
 def slot_is_free(is_forgotten) -> Bug:
     """The batch does not count the nodes in progress for which `is_forgotten` is true."""
 
-    def sorted_badly(sort_members, *arguments):
-        members = sort_members(*arguments)
+    def sorted_badly(sort_members, *arguments, **options):
+        members = sort_members(*arguments, **options)
         forgotten = sum(1 for cohort in members.under_way for node in cohort.nodes.values() if is_forgotten(node))
         members.slots -= forgotten
         members.undecided = max(0, members.undecided - forgotten)

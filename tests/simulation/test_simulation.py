@@ -30,6 +30,8 @@ MET_BY = {
 }  # fmt: skip
 """The seed that meets a planted bug, where it is not the first: the search begins there."""
 FOUND_AS = {
+    "waiting-not-counted": "budget: ",
+    "drains-hold-no-slot": "budget: ",
     "failed-frees-place": "budget: .* out of service",
     "reboot-unconfirmed": "host: .* has not had its reboot",
     "upgrade-without-apply": "host: .* has not had a successful apply",
@@ -70,6 +72,7 @@ def test_a_planted_bug_is_found(plant: str) -> None:
     start = str(MET_BY.get(plant, 0))
     ended = command("--start", start, "--seeds", str(FOUND_WITHIN), "--first", "--plant", plant)
     assert ended.returncode == 1, f"{plant} is not found within {FOUND_WITHIN} seeds\n{ended.stdout}{ended.stderr}"
+    assert "observed -1" not in ended.stdout, "the bug no longer fits the code, and every reconcile crashes"
     problem = FOUND_AS.get(plant, r"\w+: ")
     assert re.search(rf"^seed \d+: {problem}", ended.stdout, re.MULTILINE), ended.stdout + ended.stderr
 
