@@ -30,6 +30,10 @@ class Failures(Check):
         return ()
 
     def published(self, rollout: Rollout) -> Problems:
+        for host in self.record.hosts.values():
+            change = host.changes.get(rollout.name)
+            if change and change.ran_at > rollout.revised_at and host.reported(rollout.name) == "erroring":
+                self._repairable.get(rollout, set()).discard(host)
         message = rollout.conditions.get("RolloutStopped", {}).get("message", "")
         for host in self._repairable.get(rollout, ()) if self.record.known(rollout.revised_at) else ():
             if rollout.rolls_back and f"{host.name} (deleted)" in message and not self.record.outages:
@@ -40,8 +44,6 @@ class Failures(Check):
             for host in self.record.hosts.values():
                 change = host.changes.get(rollout.name)
                 self._note_casualty(rollout, host)
-                if change and change.ran_at > rollout.revised_at and host.reported(rollout.name) == "erroring":
-                    self._repairable.get(rollout, set()).discard(host)
                 if not rollout.health or rollout.released(host) or (change and change.accepted):
                     rollout.failed.pop(host, None)
                 elif change and change.ran_at > rollout.revised_at and self._has_failed(rollout, host, change):

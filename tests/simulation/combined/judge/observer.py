@@ -83,7 +83,8 @@ class Observer:
             if rollout.spec.get("health") != manifest[0].get("health"):
                 rollout.health_edited_at = record.now
             for host in record.nodes():
-                host.left_mid_stage |= bool(host.running) and not matches(manifest[0]["nodeSelectors"], host.labels)
+                leaves = manifest[2] or not matches(manifest[0]["nodeSelectors"], host.labels)
+                host.left_mid_stage |= leaves and (bool(host.running) or host.is_off)
             wanted, images = rollout.wanted, _images(rollout)
             rollout.spec, rollout.paused, rollout.deleting = manifest
             rollout.edited_at = record.now

@@ -127,7 +127,7 @@ class Host:
     """When a person, other software or a bad package last did something to it, by cause."""
     rerun: bool = False
     left_mid_stage: bool = False
-    """It left a selection during a stage. The operator never sees that stage's result, and repeats it (ROL-1)."""
+    """It was deselected, or its NodeWright deleted, during a stage. That stage runs again if it returns (ROL-1)."""
     was_busy: bool = False
     accepted: bool = False
     slow_pull: bool = False
