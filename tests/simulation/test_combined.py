@@ -40,6 +40,12 @@ def test_the_guarantees_hold_in_a_sample(histories):
     assert_sound(*histories)
 
 
+@pytest.mark.slow
+def test_the_seeds_that_found_a_bug_stay_sound():
+    """GUA-1 to GUA-7."""
+    assert_sound("7124")
+
+
 @pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
 def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
     """SAF-5, JOB-10."""

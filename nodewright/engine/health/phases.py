@@ -114,7 +114,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
             passed = state.entering(Phase.PASSED, since=rfc3339(context.now))
             return passed if is_removed else replace(state, revision=context.revision)
         return replace(state.entering(Phase.VERIFYING), revision=context.revision)
-    if state.failure == _NOT_REBOOTED and not owes_reboot(context.scope, node):
+    if state.failure == _NOT_REBOOTED and not (owes_reboot(context.scope, node) or node.is_blocked):
         state = state.entering(Phase.VERIFYING)
     is_changing = node.unfinished and is_ready(node.node)  # the stage of a removed package is still ending
     if not state.is_checked or is_changing or _is_disrupted(context, node):

@@ -52,7 +52,7 @@ def stalled_condition(result: PassResult, *, malformed: list[str], stopped: str)
         return None
     failed = sorted(name for name, o in result.outcomes.items() if o.status is Status.ERRORING)
     if failed:
-        return Wanted("Stalled", _failed(result, failed), _cause(result, failed))
+        return _for_failures(result, failed, _failed(result, failed))
     if malformed:
         return Wanted(
             "Stalled",
@@ -95,14 +95,14 @@ def _budget_used_up(result: PassResult) -> Wanted | None:
         f"to skip the node instead, label it {IGNORE_LABEL}=true, deselect it, or delete it",
     ]
     text = ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
-    return Wanted("Stalled", text, _cause(result, failed))
+    return _for_failures(result, failed, text)
 
 
-def _cause(result: PassResult, names: list[str]) -> str:
-    """Return `StageFailed`, unless these nodes have only failed their health checks."""
+def _for_failures(result: PassResult, names: list[str], text: str) -> Wanted:
+    """Return `Stalled` with the reason `StageFailed`, unless these nodes have only failed their health checks."""
     nodes = (result.facts[name] for name in names)
     is_unhealthy = all(not each.failed and each.health and each.health.phase is HealthPhase.FAILED for each in nodes)
-    return (Code.HEALTH_FAILED if is_unhealthy else Code.STAGE_FAILED).value
+    return Wanted("Stalled", text, "HealthCheckFailed") if is_unhealthy else Wanted("Stalled", text, "StageFailed")
 
 
 def _blocked_nodes(result: PassResult) -> Wanted | None:

@@ -111,6 +111,20 @@ def test_an_unconfirmed_reboot_is_requested_again_after_a_forced_sync():
     assert (world.status("a"), world.ran("config")) == ("complete", "a")
 
 
+def test_a_late_reboot_ends_the_failure_only_when_the_node_has_lost_its_taints():
+    """GUA-4, GUA-7: else it would be verified for a moment, and then fail again for the taint."""
+    world = Guarded("a")
+    world.roll(pkg=REBOOTS)
+    world.wait(500)
+    world.taint("a", ("node.kubernetes.io/unreachable", "NoSchedule"))
+    world.boot("a", "new")
+    world.wait(10)
+    assert world.phases() == {"a": "failed"}
+    world.taint("a")
+    world.wait(100)
+    assert world.status("a") == "complete"
+
+
 def test_a_late_reboot_ends_the_failure_of_an_unconfirmed_one():
     """GUA-4, GUA-7."""
     world = Guarded("a")
