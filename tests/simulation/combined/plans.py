@@ -48,10 +48,13 @@ class ComparedEngine(Engine):
 def is_in_flight(path: tuple[str, ...], cached: Any, fresh: Any, writing: Set[str]) -> bool:
     """Whether only nodes that are being written differ.
 
-    Such a node keeps the outcome that caused the write, and so its entries in the status and its watch of pods.
+    Such a node keeps the outcome that caused the write, and so its entries in the status, its part in
+    `ApplyPackage` and its watch of pods.
     """
     if path == ("drains",):
         return cached ^ fresh <= writing
+    if path[2:4] == ("conditions", "ApplyPackage"):
+        return bool(writing)
     if path in _NODE_STATES:
         return all(cached.get(name) == fresh.get(name) for name in {*cached, *fresh} - writing)
     return any(path[: len(each) + 1] == (*each, name) for each in (("outcomes",), *_NODE_STATES) for name in writing)
@@ -80,6 +83,8 @@ def _parts(value: Any) -> Mapping[Any, Any] | None:
         return parts
     if isinstance(value, msgspec.Struct):
         return msgspec.structs.asdict(value)
+    if isinstance(value, list) and value and all(isinstance(each, dict) and "type" in each for each in value):
+        return {each["type"]: each for each in value}
     if isinstance(value, tuple | list):
         return dict(enumerate(value))
     if isinstance(value, Set):
