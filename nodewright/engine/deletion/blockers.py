@@ -8,12 +8,14 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from nodewright.api import keys
+from nodewright.api.status import Status
 from nodewright.engine.disruption.drain import Drain, Phase
 from nodewright.engine.disruption.drain_reason import why_drain
 from nodewright.engine.node.cr_scope import NodeKeys, fault_texts
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.stage_warnings import DELETION_GRACE_SECONDS, StageWarning
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.status.conditions import Wanted, first_names, merge
 from nodewright.engine.status.warnings import Key, Reported
 from nodewright.model import node_state
@@ -104,6 +106,7 @@ _PASSING: Final = frozenset({
     Code.DRAIN_BLOCKED, Code.PROTECTED_PODS, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
     Code.DOMAIN_BUSY, Code.AWAITING_REBOOT, Code.RUNNING, Code.HELD_BY_CONTROLLER,
 })  # fmt: skip
+_OF_A_DOWN_NODE: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
 def pending_causes(
@@ -140,7 +143,12 @@ def pending_causes(
             by_text.setdefault(cause, []).append(node.name)
     if by_text:
         causes = "; ".join(f"{text} ({first_names(names, 'node')})" for text, names in sorted(by_text.items())[:10])
-        stalls = any(_needs_user(outcomes.get(name)) for names in by_text.values() for name in names)
+        stuck = {name for names in by_text.values() for name in names}
+        stalls = any(
+            _needs_user(outcomes.get(node.name)) and not _is_returning(cr, node, outcomes.get(node.name))
+            for node in readable
+            if node.name in stuck
+        )
         found.append(Blocked("UninstallPending", f"{causes}; fix the cause, or {_WITHOUT}", stalls))
     found += [other] if other is not None else []
     if (
@@ -165,6 +173,18 @@ def pending_causes(
 def _needs_user(outcome: NodeOutcome | None) -> bool:
     reason = outcome.reason if outcome is not None else None
     return reason is None or reason.code not in _PASSING or bool(reason.field)
+
+
+def _is_returning(cr: CR, node: Node, outcome: NodeOutcome | None) -> bool:
+    """Whether the node is only down for another NodeWright's change, or is back and has yet to lose its taints."""
+    reason, shown = outcome.reason if outcome is not None else None, node.metadata.annotations
+    is_down = reason is not None and reason.taints and all(each.key in _OF_A_DOWN_NODE for each in reason.taints)
+    if reason is not None and reason.code in _HOLDS and not is_down:
+        return False
+    if is_down and is_ready(node):
+        return True
+    others = (key.removeprefix(keys.CORDON_PREFIX) for key in shown if key.startswith(keys.CORDON_PREFIX))
+    return any(each != cr.name and shown.get(keys.status_key(each)) == Status.IN_PROGRESS for each in others)
 
 
 def _switched_off(cr: CR) -> str:

@@ -587,3 +587,21 @@ def test_the_way_out_of_a_stuck_uninstall_is_one_that_admission_lets_in() -> Non
     assert not world.cr(packages={"aa": package(uninstall={"enabled": False, "apply": False})}).faults
     world.run()
     assert CR_NAME not in world.crs
+
+
+@pytest.mark.parametrize("taints", [(), (("node.kubernetes.io/not-ready", "NoSchedule"),)])
+@pytest.mark.parametrize(("other", "stalls"), [("in_progress", False), ("erroring", True)])
+def test_a_node_that_another_nodewright_is_rebooting_does_not_stall_a_deletion(other, stalls, taints):
+    """CHG-12, GUA-7."""
+    world = World("n1")
+    world.cr(packages={"kernel": package(uninstall={"enabled": True})})
+    world.run()
+    world.annotate("n1", **{keys.cordon_key("other"): "true", keys.status_key("other"): other})
+    world.boot("n1", "old", ready="False")
+    world.taint("n1", *taints)
+    world.delete_cr()
+    world.settle()
+    assert (world.condition("DeletionBlocked") is not None, world.condition("Stalled") is not None) == (True, stalls)
+    world.boot("n1", "new")
+    world.settle()
+    assert world.condition("Stalled") is None
