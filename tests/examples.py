@@ -1,7 +1,15 @@
-"""How many examples a property test draws. `make test` draws a fifth, and `nox -s unit-slow` or pytest alone all."""
+"""How many random examples a test plays in `make test`. `nox -s unit-slow` plays the others."""
 
 import os
 
+import pytest
+
 
 def examples(count: int) -> int:
+    """For Hypothesis: a fifth in `make test`, and otherwise all."""
     return count // 5 if os.environ.get("NODEWRIGHT_FEW_EXAMPLES") else count
+
+
+def seeds(numbers, *, quick: int = 4) -> list:
+    """For `parametrize`: all but the first `quick` seeds are marked `slow`."""
+    return [pytest.param(seed, marks=[pytest.mark.slow] * (index >= quick)) for index, seed in enumerate(numbers)]

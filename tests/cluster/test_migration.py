@@ -344,6 +344,7 @@ async def typed(s: Scenario, line: str) -> str:
     return done.stdout
 
 
+@pytest.mark.slow
 @scenario(within=120, exclusive=True)
 async def test_kinds_that_appear_and_vanish_are_noticed_without_a_word_of_error(s: Scenario) -> None:
     """MIG-7."""

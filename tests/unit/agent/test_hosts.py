@@ -12,6 +12,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.validation import validate_nodewright
 from nodewright.operator.admission.uninstall_rules import holders, update_faults
 from nodewright.workloads.interrupt_jobs import interrupt_data
+from tests.examples import seeds
 from tests.unit.agent.hosts import NODE, HostWorld
 from tests.unit.engine.world import CR_NAME, SETTINGS, package, spec_of
 
@@ -102,7 +103,7 @@ class History:
         return spec
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(range(6), quick=2))
 def test_a_host_is_as_the_spec_says(seed: int, tmp_path: Path) -> None:
     """AGT-4, AGT-5, AGT-7, CHG-2, CHG-6, CHG-7, CHG-9, INT-11, LIF-8: whatever was edited, killed and booted on the
     way.

@@ -7,6 +7,7 @@ import random
 
 import pytest
 
+from tests.examples import seeds
 from tests.unit.host.trees import Tree
 
 WRITES = ("replace", "unlink", "mkdir", "rmdir", "symlink", "fchmod", "fchown", "lchown", "fsync")
@@ -91,7 +92,7 @@ def settings(tree):
     return found | {name: sorted(found[name][0].splitlines()) for name in ("etc/conf", "usr/lib/dos") if name in found}
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("HOST_SEEDS", "50"))))
+@pytest.mark.parametrize("seed", seeds(range(int(os.environ.get("HOST_SEEDS", "50"))), quick=15))
 def test_after_any_killed_runs_the_next_converges_and_undo_restores_the_tree(tree, tmp_path, seed):
     """HST-3, HST-4, HST-5."""
     rng, live = random.Random(seed), seed % 2 == 0

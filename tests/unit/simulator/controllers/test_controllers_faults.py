@@ -22,6 +22,7 @@ from controller_runtime.testing.controllers.views import JOB, POD, Pod, controll
 from controller_runtime.testing.kubelets import Kubelets, Timing
 from controller_runtime.testing.rules import parse_rule
 from controller_runtime.transport import Resource
+from tests.examples import seeds
 from tests.unit.runtime.widget_server import LoopClock
 
 pytestmark = pytest.mark.looptime(resolution=2**-20)
@@ -123,7 +124,7 @@ def job(name: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {"metadata": {"name": name}, "spec": {**common, **spec}}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", seeds(SEEDS))
 async def test_every_job_ends_right_and_never_runs_two_pods(seed: int) -> None:
     """B128, JOB-4: a killed controller, a lost answer or a conflict neither loses, nor doubles, nor miscounts a pod."""
     clock, trouble = LoopClock(), Trouble(seed)
