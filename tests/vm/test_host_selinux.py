@@ -46,6 +46,8 @@ COMMANDS = {kind: command for kind, (command, _) in EFFECTS.items()} | {
 @pytest.fixture(scope="module")
 def life(quick, guest):
     """What the guest showed after each step."""
+    # Debian's policy keeps the confined depmod out of dracut's folder if a service runs it. This copy is unconfined.
+    guest.sh("cp --remove-destination /usr/bin/kmod /usr/sbin/depmod")
     dnf_repository(guest, "nw-rpm", "1.0")
     guest.write("/etc/dnf/plugins/local.conf", "[main]\nenabled = false\n")  # its own repository has no key
     guest.write("/etc/tuned/nw/tuned.conf", "[main]\ninclude=virtual-guest\n[vm]\ntransparent_hugepages=always\n")
