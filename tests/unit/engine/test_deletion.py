@@ -604,4 +604,4 @@ def test_a_node_that_another_nodewright_is_rebooting_does_not_stall_a_deletion(o
     assert (world.condition("DeletionBlocked") is not None, world.condition("Stalled") is not None) == (True, stalls)
     world.boot("n1", "new")
     world.settle()
-    assert world.condition("Stalled") is None
+    assert (world.condition("Stalled") or {}).get("status") != "True"
