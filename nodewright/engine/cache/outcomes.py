@@ -10,10 +10,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from nodewright.api import keys
 from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.decision import Decision, Role
 from nodewright.engine.rollout.decisions import Decisions
+from nodewright.engine.rollout.predecessors import YIELDING
 from nodewright.model.node_plan import Urgency
 from nodewright.model.outcome import NodeOutcome, NodeOutcomes
 from nodewright.model.reason import Code
@@ -137,7 +139,7 @@ class OutcomeCache:
         """
         changed, outcomes = list[str](), self.current
         old = new = None
-        is_same = keeps_waiting = False
+        is_same = keeps_waiting = may_yield = False
         for name in decisions.since(self._decisions):
             if name not in self._lasting or name in expired:
                 continue
@@ -145,18 +147,29 @@ class OutcomeCache:
             if before is not old or after is not new:  # the nodes of a cohort share one decision
                 old, new = before, after
                 is_same, keeps_waiting = old == new, _waits_for_batch(old) and _waits_for_batch(new)
+                may_yield = _is_yielding(old) != _is_yielding(new)
             if is_same:
                 continue
             if (
                 keeps_waiting
                 and outcomes[name].reason == before.reason
                 and not self._lasting[name].node.spec.unschedulable
+                and not (may_yield and _has_cordon(self._lasting[name]))
             ):
                 outcomes.put(name, msgspec.structs.replace(outcomes[name], reason=after.reason))
                 self._decided[name] = after
             else:
                 changed.append(name)
         return changed
+
+
+def _is_yielding(decision: Decision) -> bool:
+    return decision.reason is not None and decision.reason.code in YIELDING
+
+
+def _has_cordon(facts: NodeFacts) -> bool:
+    """A user may have uncordoned the node. It still tells the NodeWright that had cordoned it to go on (GUA-6)."""
+    return any(key.startswith(keys.CORDON_PREFIX) for key in facts.node.metadata.annotations)
 
 
 def _waits_for_batch(decision: Decision) -> bool:

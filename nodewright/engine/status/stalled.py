@@ -107,7 +107,8 @@ def _for_failures(result: PassResult, names: list[str], text: str) -> Wanted:
 
 def _blocked_nodes(result: PassResult) -> Wanted | None:
     """Return `Stalled` if unproven nodes that cannot continue have held the rollout for a stage timeout (GUA-1)."""
-    if result.cr_status is not Status.BLOCKED and not _used_up(result):
+    is_rest = result.cr_status is Status.BLOCKED and not result.outcomes.statuses[Status.WAITING]
+    if not is_rest and not _used_up(result):
         return None
     blocked = {
         name: reason
