@@ -18,8 +18,8 @@ from nodewright.cli.output.printer import Column, Table
 from nodewright.cli.preview.documents import admitted, documents_to_apply
 from nodewright.cli.preview.field_changes import FieldChange, field_changes
 from nodewright.cli.preview.local_stores import imagine
-from nodewright.cli.preview.package_steps import Step, steps_of
-from nodewright.cli.preview.rollback_steps import effect_on_rollback
+from nodewright.cli.preview.package_steps import Step
+from nodewright.cli.preview.rollback_steps import effect_on_rollback, steps_in_effect
 from nodewright.manifests.reader import Document
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.reason import Code
@@ -96,9 +96,7 @@ def difference(sight: Sight, document: Document) -> Difference:
     left_alone = {name: why for name, outcome in plan.outcomes.items() if (why := _left_alone(outcome)) is not None}
     worked_on = {name: outcome for name, outcome in plan.outcomes.items() if name not in left_alone}
     held = [*held_configurations(plan), *_told(left_alone)]
-    return Difference(
-        document.name, steps_of(cr.name, cr.spec, worked_on), held, rollback=effect_on_rollback(before, cr)
-    )
+    return Difference(document.name, steps_in_effect(cr, worked_on), held, rollback=effect_on_rollback(before, cr))
 
 
 def _left_alone(outcome: NodeOutcome) -> str | None:

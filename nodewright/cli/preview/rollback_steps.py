@@ -1,5 +1,6 @@
 """Computes which stages a rollback would run on which nodes (RBK-3)."""
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 import msgspec
@@ -11,7 +12,7 @@ from nodewright.cli.preview.package_steps import Step, steps_of
 from nodewright.engine.node.config_changes import ConfigTarget, follow_config, is_of_other_config
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.undoing import follow_undos
-from nodewright.model.node_state import NodeState, State
+from nodewright.model.node_state import Entry, NodeState, Stage, State
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.snapshot import CR, UNKNOWN_AGENT_IMAGE, PlanSettings
 from nodewright.workloads.configmaps import config_digest
@@ -28,6 +29,22 @@ def rollback_steps(sight: Sight, cr: CR) -> dict[Step, list[str]]:
         outcome = msgspec.structs.replace(planned, entries=_with_config(scope, planned.entries))
         for step in _steps(scope, outcome):
             found.setdefault(step, []).append(node)
+    return found
+
+
+def steps_in_effect(cr: CR, outcomes: Mapping[str, NodeOutcome]) -> dict[Step, list[str]]:
+    """Return the steps of these planned nodes. Where a rollback uninstalls a version first, the target follows it."""
+    assert cr.spec is not None
+    rollback, scope = cr.rollback, Scope.of(cr, cr.spec, PlanSettings(UNKNOWN_AGENT_IMAGE))
+    going_down = {
+        node: each
+        for node, each in outcomes.items()
+        if rollback and any(map(rollback.uninstalls, each.entries.values()))
+    }
+    found = steps_of(cr.name, cr.spec, {node: each for node, each in outcomes.items() if node not in going_down})
+    for node, outcome in sorted(going_down.items()):
+        for step in _steps(scope, outcome):
+            found[step] = sorted([*found.get(step, ()), node])
     return found
 
 
@@ -63,7 +80,7 @@ def _steps(scope: Scope, outcome: NodeOutcome) -> list[Step]:
         if rollback.uninstalls(entry) or (entry.name in scope.uninstalls and entry.begun)
     }
     steps = [
-        Step(name, version, None, ("uninstall", *["uninstall-interrupt"] * bool(scope.spec.packages[name].interrupt)))
+        Step(name, version, None, _uninstall_stages(scope, outcome.entries[f"{name}|{version}"]))
         for name, version in leaving.items()
     ]
     stored = sorted(OnNode(node, scope.name, None).entries, key=lambda each: each.generation)
@@ -71,3 +88,9 @@ def _steps(scope: Scope, outcome: NodeOutcome) -> list[Step]:
     staying = {key: entry for key, entry in outcome.entries.items() if entry.name not in leaving}
     rest = steps_of(scope.name, scope.spec, {node.name: msgspec.structs.replace(outcome, entries=staying)})
     return steps + [replace(each, before=None if each.package in leaving else begun.get(each.package)) for each in rest]
+
+
+def _uninstall_stages(scope: Scope, entry: Entry) -> tuple[str, ...]:
+    if entry.stage is Stage.UNINSTALL_INTERRUPT:
+        return ("uninstall-interrupt",)
+    return ("uninstall", *["uninstall-interrupt"] * bool(scope.spec.packages[entry.name].interrupt))

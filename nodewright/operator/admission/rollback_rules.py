@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping
 
-from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.nodewright import NodeWrightSpec, Package
 from nodewright.api.shape import Fault, entry
 from nodewright.model.objects import Node
 from nodewright.model.rollback import is_lower, request_of
@@ -17,13 +17,14 @@ def edit_faults(old: CR, new: CR, held: Holders, nodes: Mapping[str, Node]) -> l
     if before is None or after is None:
         return []
     if old.spec is None and (request := request_of(old.meta)) is not None:
-        before = _without_absent(before, request.packages, held)
+        before = before.model_copy(update={"packages": _without(before, request.packages)})
     return list(_unfinished(old, new, held, nodes)) or list(update_faults(before, after, held, nodes))
 
 
 def rollback_warnings(old: CR, new: CR) -> Iterator[Fault]:
     """Warn if an edit makes the rollback impossible, or rolls out the withdrawn version and configuration again."""
     yield from new.faults
+    yield from _applied_over(old, new) if old.spec is None else ()
     if old.rollback is None or old.spec is None or new.spec is None:
         return
     if new.rollback and new.rollback.overridden and new.rollback.written.packages != old.rollback.written.packages:
@@ -38,16 +39,20 @@ def rollback_warnings(old: CR, new: CR) -> Iterator[Fault]:
             yield Fault(entry("spec.packages", name), None, message)
 
 
-def _without_absent(spec: NodeWrightSpec, withdrawn: Collection[str], held: Holders) -> NodeWrightSpec:
-    """Drop the withdrawn packages that no node has, so that the way out of a lost target is admitted (OTH-4)."""
-    packages = {
-        name: package
-        for name, package in spec.packages.items()
-        if name not in withdrawn
-        or held.unreadable
-        or any(each.version == package.version for entries in held.entries.get(name, {}).values() for each in entries)
-    }
-    return spec.model_copy(update={"packages": packages})
+def _without(spec: NodeWrightSpec, withdrawn: Collection[str]) -> dict[str, Package]:
+    """No uninstall can run while the rollback is impossible, so none may hold the way out (RBK-3)."""
+    return {name: package for name, package in spec.packages.items() if name not in withdrawn}
+
+
+def _applied_over(old: CR, new: CR) -> Iterator[Fault]:
+    request, before = request_of(old.meta), old.legible
+    if request is None or before is None or new.spec is None:
+        return
+    for name in request.packages:
+        withdrawn, edited = before.packages.get(name), new.spec.packages.get(name)
+        if withdrawn and withdrawn.uninstall.enabled and (not edited or is_lower(edited.version, withdrawn.version)):
+            message = f"ends a rollback that cannot run, so {withdrawn.version} is not uninstalled where it remains"
+            yield Fault(entry("spec.packages", name), None, message)
 
 
 def _unfinished(old: CR, new: CR, held: Holders, nodes: Mapping[str, Node]) -> Iterator[Fault]:

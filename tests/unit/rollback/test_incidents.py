@@ -520,3 +520,15 @@ def test_the_reason_names_the_predecessor_as_data(is_rolled_back):
     world.run()
     reason = world.plan("later").outcomes["c"].reason
     assert (reason.code, reason.predecessor, "rolled back" in reason.text) == ("Predecessor", CR_NAME, is_rolled_back)
+
+
+def test_diff_names_the_target_that_follows_the_uninstall_of_a_rollback():
+    """RBK-3, CLI-11a."""
+    world = failed(REMOVABLE)
+    world.freeze()
+    world.order(pause="true")
+    world.rollback()
+    plugin = world.copied()
+    (shown,) = plugin.run("diff -f - -o json", stdin=manifest(plugin)).json
+    stages = {stage for step in shown["steps"] if "a" in step["nodes"] for stage in step["stages"]}
+    assert stages >= {"uninstall", "apply", "config"}

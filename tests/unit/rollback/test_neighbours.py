@@ -102,7 +102,8 @@ def test_a_forced_sync_does_not_bring_back_what_a_rollback_withdrew(kind, way_ou
     assert "an earlier NodeWright of this name" in world.condition("Stalled")["message"]
     assert f"rollback {CR_NAME} --cancel" in world.condition("Stalled")["message"]
     if kind == "removable":
-        assert admission(world, driver=package(**REMOVABLE)) == ""
+        shown = admission(world, driver=package(**REMOVABLE))
+        assert ("is not uninstalled where it remains" in shown, "lower than" in shown) == (True, False)
     apply_good() if way_out == "revert" else world.order(rollback=None)
     world.wait(1000)
     assert (world.says("Ready"), notes(world)) == ("NodesConverged", "")
@@ -254,3 +255,14 @@ def test_no_node_is_advised_a_fixed_version_while_another_has_yet_to_be_uninstal
     shown = [world.condition("Stalled")["message"], world.reason("a").release, world.reason("b").release]
     assert "cannot be changed" in admission(world, driver=package("3.0.0", **REMOVABLE))
     assert not [each for each in shown if "fixed version" in each or "a fix," in each]
+
+
+def test_a_blocked_node_stalls_no_rollout_that_waits_for_its_next_window():
+    """GUA-1, GUA-7."""
+    world = installed()
+    world.hang("a", "config", "2.0.0").hang("b", "upgrade", "2.0.0").plain("2.0.0", count=2)
+    world.taint("a", BROKEN)
+    world.freeze()
+    world.release()
+    world.wait(4000)
+    assert (world.status("a"), world.reason("c").code, world.says("Stalled")) == ("blocked", "Frozen", None)
