@@ -51,6 +51,8 @@ def life(quick, guest):
     dnf_repository(guest, "nw-rpm", "1.0")
     guest.write("/etc/dnf/plugins/local.conf", "[main]\nenabled = false\n")  # its own repository has no key
     guest.write("/etc/tuned/nw/tuned.conf", "[main]\ninclude=virtual-guest\n[vm]\ntransparent_hugepages=always\n")
+    # The two units have no order, so either can write last. The warning is about this case.
+    guest.write("/etc/systemd/system/tuned.service.d/last.conf", "[Unit]\nAfter=nodewright-sysfs.service\n")
     guest.sh("echo nw >/etc/tuned/active_profile; echo kernel.shmmni=4097 >>/etc/sysctl.conf")
     seen = {"original": observe(guest, COMMANDS)}
     log = stage(quick, "unlike", HOST).log

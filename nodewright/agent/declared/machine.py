@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, BinaryIO, Callable, Final
 
-from nodewright.agent import disks, mounts, process
+from nodewright.agent import disks, durable, mounts, process
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.record import Record, Stored
 from nodewright.agent.errors import AgentError
@@ -29,6 +29,8 @@ _REFRESHES: Final[Mapping[str, Sequence[Sequence[str]]]] = {
 
 Every kernel's initramfs is rebuilt, because the next boot may start neither the running nor the newest one.
 """
+_DRACUT: Final = "/etc/dracut.conf.d/zz-nodewright.conf"
+_DRACUT_TEXT: Final = '# Managed by NodeWright.\ninstall_optional_items+=" /etc/modprobe.d/zz-nodewright-*.conf "\n'
 
 PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _ENFORCE: Final = "/sys/fs/selinux/enforce"
@@ -243,11 +245,24 @@ class Machine:
     def _run_refresh(self, name: str) -> str:
         """Run a refresh, and return its error or ""."""
         if command := self.refresh_command(name):
+            if command[0] == "dracut":
+                self._list_rules_for_dracut()
             self.output.say(f"running {' '.join(command)}")
             if (result := self.ask(*command)).code != 0:
                 return str(result.error())
             self.flush()
         return ""
+
+    def _list_rules_for_dracut(self) -> None:
+        """Have dracut copy the rules of modules. For a generic initramfs, as in cloud images, it skips /etc (CFG-4)."""
+        has_rules = any(self.path("/etc/modprobe.d").glob("zz-nodewright-*.conf"))
+        if self.text(_DRACUT) != _DRACUT_TEXT * has_rules:
+            self.before_write(_DRACUT)
+            if has_rules:
+                self.ledger.make_directory(_DRACUT.rpartition("/")[0])
+                durable.write(self.path(_DRACUT), _DRACUT_TEXT)
+            else:
+                durable.remove(self.path(_DRACUT))
 
     def refresh_command(self, refresh: str) -> Sequence[str]:
         """Return the host's command for a refresh. It is empty if the host has none."""

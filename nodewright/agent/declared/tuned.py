@@ -1,4 +1,4 @@
-"""Reads which values of /sys the active profile of tuned writes. tuned starts after NodeWright's own unit (CFG-4)."""
+"""Reads which values of /sys the active profile of tuned writes. tuned may run after NodeWright's unit (CFG-4)."""
 
 from __future__ import annotations
 

@@ -412,3 +412,15 @@ def test_a_file_that_a_reboot_removes_gets_a_warning(tools, mount, warns):
     """CFG-4"""
     tools.tree.put("/proc/1/mounts", f"/dev/root / ext4 rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n{mount} 0 0\n")
     assert ["/etc is kept in memory" in each for each in tools.apply(FILE).warnings] == [True] * warns
+
+
+def test_dracut_is_told_to_copy_the_rules_of_modules_while_there_are_any(tools, tree):
+    """CFG-4. For a generic initramfs, it was seen to skip /etc/modprobe.d."""
+    seen, settings = [], tree / "/etc/dracut.conf.d"
+    tools.modprobe()
+    tools.add("dracut", lambda *_: seen.append("".join(each.read_text() for each in settings.glob("*.conf"))))
+    original = tree.snapshot()
+    tools.apply({"kernelModules": [{"name": "nouveau", "state": "Blocked"}]})
+    tools.apply({})
+    assert ['items+=" /etc/modprobe.d/zz-nodewright-*.conf "' in each for each in seen] == [True, False]
+    assert tree.snapshot() == original
