@@ -33,6 +33,8 @@ from nodewright.model.outcome import Mode
 from nodewright.model.times import rfc3339
 
 _NOT_REBOOTED: Final = Failure("RebootNotConfirmed", "the node did not reboot: its boot ID is unchanged")
+_REMOVED_WITHIN: Final = 3600.0
+"""An announced removal ends the wait by itself, so it stalls the rollout only this much later (OTH-2)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +139,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     after, deadline = (_soak if soaks else _verify)(context, health, node, _noted(state, result, context.now), result)
     if result.verdict in (Verdict.PENDING, Verdict.UNKNOWN):
         deadline = seconds(state.since) + health.timeout_seconds + (health.soak_seconds if soaks else 0)
+        deadline += _REMOVED_WITHIN if node.has_notice else 0
         if deadline <= context.now:
             checked.unknown[node.name] = Failure(result.check, result.message)
     if deadline > context.now:

@@ -43,11 +43,17 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
         # A node that was interrupted for an earlier change is no canary for an edit that needs no interrupt.
         had = bool(before.interrupted) and facts.node.spec.unschedulable
         pick = replace(pick, interrupted=disrupts or pick.disrupted or had)
+    elif scope.inspects and pick.interrupted is None and facts.awaits_health and not _has_begun(facts):
+        pick = replace(pick, interrupted=False)  # its work was withdrawn after the cordon, so it had no interrupt
     if pick.blocked_since and now < (due := blocks_until(pick, scope.settings)):
         wakes.append(due)
     if pick.reboot is not None and pick.reboot.orphaned:
         wakes.append(reboot_requests.ends_at(pick.reboot, facts.node, scope.settings))
     return decision if pick == before else replace(decision, pick=pick)
+
+
+def _has_begun(facts: NodeFacts) -> bool:
+    return facts.health is None or bool(facts.health.packages)
 
 
 def _is_in_service(facts: NodeFacts) -> bool:

@@ -266,3 +266,14 @@ def test_a_blocked_node_stalls_no_rollout_that_waits_for_its_next_window():
     world.release()
     world.wait(4000)
     assert (world.status("a"), world.reason("c").code, world.says("Stalled")) == ("blocked", "Frozen", None)
+
+
+def test_a_node_with_a_notice_stalls_its_checks_only_after_an_hour():
+    """OTH-2, HLT-6."""
+    world = installed()
+    world.roll("2.0.0")
+    notice(world, "a")
+    world.wait(1000)
+    assert world.says("Stalled") is None
+    world.wait(3600)
+    assert world.says("Stalled") == "HealthUnknown"
