@@ -12,13 +12,13 @@ class Approvals(Check):
         self._had_it: dict[Rollout, list[Host]] = {}
         """The hosts that had the revision when it returned, or needed no change. A repair makes them no canaries."""
         self._canaries: dict[Rollout, list[Host]] = {}
-        self._spared: set[Host] = set()
+        self._spared: set[tuple[Rollout, Host]] = set()
         """The canaries that stayed in service."""
 
     def _counting(self, rollout: Rollout) -> list[Host]:
         """INS-7: a canary without an interrupt does not count while a node needs one."""
         is_needed = any("file" in each.drift | each.seen_drift for each in self.record.nodes())
-        return [each for each in self._canaries[rollout] if not (is_needed and each in self._spared)]
+        return [each for each in self._canaries[rollout] if not (is_needed and (rollout, each) in self._spared)]
 
     def revised(self, rollout: Rollout) -> Problems:
         # A node that is in progress, or already has the revision, may count as its first batch.
@@ -40,7 +40,7 @@ class Approvals(Check):
         began = self._begun[rollout].get(host, NEVER) if change.ran_at > rollout.revised_at else NEVER
         if began > rollout.health_edited_at and host.had_ordinary(change) and not rollout.missing(host):
             self._canaries[rollout].append(host)
-            (self._spared.add if change.back_at is None else self._spared.discard)(host)
+            (self._spared.add if change.back_at is None else self._spared.discard)((rollout, host))
         return ()
 
     def started(self, start: Start) -> Problems:

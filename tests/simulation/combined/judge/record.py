@@ -37,13 +37,13 @@ def ceiling(budget: Spec, nodes: int) -> int:
     return budget["count"] if "count" in budget else max(1, nodes * budget["percent"] // 100)
 
 
-def _bare(value: Any) -> Any:
+def bare(value: Any) -> Any:
     """The value without the defaults that the API server adds and a stored revision leaves out."""
     if isinstance(value, list):
-        return [_bare(each) for each in value]
+        return [bare(each) for each in value]
     if not isinstance(value, dict):
         return value
-    return {key: kept for key, each in value.items() if (kept := _bare(each)) and (key, kept) != ("state", "Present")}
+    return {key: kept for key, each in value.items() if (kept := bare(each)) and (key, kept) != ("state", "Present")}
 
 
 def files_of(declaration: Spec) -> dict[str, str]:
@@ -250,12 +250,12 @@ class Rollout:
         """The manifest's packages that differ from the target's. Stored revisions leave defaults out."""
         written = self.manifest["packages"]
         names = written.keys() | self.target.keys()
-        return {name: written.get(name) for name in names if _bare(written.get(name)) != _bare(self.target.get(name))}
+        return {name: written.get(name) for name in names if bare(written.get(name)) != bare(self.target.get(name))}
 
     @property
     def has_new_target(self) -> bool:
         """Whether the NodeWright has never been Ready with the packages of the target."""
-        return _bare(self.target) not in map(_bare, self.was_ready)
+        return bare(self.target) not in map(bare, self.was_ready)
 
     @property
     def rolls_back(self) -> bool:
@@ -304,7 +304,10 @@ class Rollout:
     def ailments(self, host: Host) -> dict[str, float]:
         """The host's ailments that this NodeWright's health checks can detect."""
         checks = ["ready", "reboot", *(each["name"] for each in self.health["checks"])] if self.health else []
-        return {name: since for name, since in host.ailments.items() if name in checks}
+        has_left = "driver" not in self.spec["packages"]  # its missed reboot returns with it (GUA-4)
+        return {
+            name: at for name, at in host.ailments.items() if name in checks and not (name == "reboot" and has_left)
+        }
 
 
 @dataclass

@@ -1,13 +1,14 @@
 """INS-7: a change without its interrupt counts against a policy, and is no canary for one with it."""
 
 from tests.simulation.combined.judge.check import Check, Problems, names
-from tests.simulation.combined.judge.record import NEVER, Change, Host, Record, Rollout, Run, ceiling
+from tests.simulation.combined.judge.record import NEVER, Change, Content, Host, Record, Rollout, Run, ceiling
 
 
 class SkippedInterrupts(Check):
     def __init__(self, record: Record) -> None:
         super().__init__(record)
         self._interrupted_at = NEVER
+        self._interrupted_for: dict[Host, Content] = {}
         self._undrained: dict[Host, Change] = {}
         """The changes that set a sysctl on a serving node."""
 
@@ -15,6 +16,8 @@ class SkippedInterrupts(Check):
         record, change = self.record, host.changes[rollout.name]
         if host.cordoned:
             self._interrupted_at = record.now
+            if run.package == "driver":
+                self._interrupted_for[host] = run.content
         is_first = change.begun_at is None and run.package == "driver" and host.serves
         if not (is_first and "sysctl" in host.seen_drift and "interrupt" in rollout.spec["packages"]["driver"]):
             return
@@ -45,6 +48,9 @@ class SkippedInterrupts(Check):
             or self._interrupted_at > rollout.revised_at
         ):
             return
+        wanted = rollout.wanted.get("driver")
+        if any(it == wanted and not rollout.missing(host) for host, it in self._interrupted_for.items()):
+            return  # it had this revision with its interrupt, before an edit that was reverted
         needy = [each for each in record.nodes() if "file" in each.seen_drift and each.serves and each.workable]
         needy = [each for each in needy if rollout.selects(each) and record.known(each.seen_at)]
         is_whole = not (record.deployment_policy or {}).get("compartments")

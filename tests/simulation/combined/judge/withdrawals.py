@@ -1,7 +1,7 @@
 """RBK-3 to RBK-6: what a rollback withdraws stays away, and nothing else does."""
 
 from tests.simulation.combined.judge.check import Check, Problems
-from tests.simulation.combined.judge.record import Change, Content, Host, Record, Rollout, Run, Spec
+from tests.simulation.combined.judge.record import Change, Content, Host, Record, Rollout, Run, Spec, bare
 
 
 def is_still_withdrawn(withdrawn: Spec | None, target: Spec | None, written: Spec | None) -> bool:
@@ -14,7 +14,7 @@ def is_still_withdrawn(withdrawn: Spec | None, target: Spec | None, written: Spe
 
 
 def _parts(package: Spec) -> Spec:
-    parts = {key: package.get(key) or None for key in ("version", "configMap", "host", "env")}
+    parts = {key: bare(package.get(key)) or None for key in ("version", "configMap", "host", "env")}
     return parts | {
         "image": package.get("image", "").split("/")[-1],
         "apply": bool(package.get("uninstall", {}).get("apply")),
