@@ -23,6 +23,7 @@ from nodewright.engine.node.repairs import is_reachable
 from nodewright.engine.rollout.membership import membership_of
 from nodewright.model.hooks import Verdict
 from nodewright.model.reason import Code, Reason
+from nodewright.model.wait import wait_of
 from nodewright.words import shortened
 
 FRESH_SECONDS: Final = 900.0
@@ -50,7 +51,8 @@ def hold(situation: Situation) -> Hold | None:
     due = next_nodes(situation, slow)
     wanted = [node.name for node in due if node.name in stale]
     gathers = (bool(wanted) or is_recording) and _gathers(situation, due, stale)
-    nodes = line_up(waiting if gathers else stale, due, when_due=lambda _: reason, in_line=_IN_LINE) | slow
+    lined_up = waiting if gathers else stale | _queued_later(situation, waiting, wanted)
+    nodes = line_up(lined_up, due, when_due=lambda _: reason, in_line=_IN_LINE) | slow
     held = sorted(name for name, its in nodes.items() if its is reason)
     message = f"inspecting hosts: {shortened(held, NAMES_SHOWN)}"
     return Hold(
@@ -70,6 +72,20 @@ def inspected_at(node: NodeFacts) -> float:
 def _waits(node: NodeFacts) -> bool:
     """Whether an inspection can still keep the node in service. Any other node gets the declared interrupt."""
     return node.outcome is None and is_reachable(node) and not (node.own_cordon or membership_of(node).may_continue)
+
+
+def _queued_later(
+    situation: Situation, waiting: Mapping[str, NodeFacts], wanted: Sequence[str]
+) -> dict[str, NodeFacts]:
+    """Return the nodes that must not overtake one which has waited longer for a window, and is inspected (GUA-6)."""
+    since = {name: wait_of(situation.scope.name, waiting[name].node).generation for name in wanted}
+    if not (first := min(filter(None, since.values()), default=0)):
+        return {}
+    return {
+        name: node
+        for name, node in waiting.items()
+        if not 0 < wait_of(situation.scope.name, node.node).generation <= first
+    }
 
 
 def _slow(situation: Situation, stale: Mapping[str, NodeFacts]) -> list[str]:
