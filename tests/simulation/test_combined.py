@@ -42,8 +42,10 @@ def test_the_guarantees_hold_in_a_sample(histories):
 
 @pytest.mark.slow
 def test_the_seeds_that_found_a_bug_stay_sound():
-    """GUA-1 to GUA-7."""
-    assert_sound("7124", "7252", "7262", "7265", "7391", "mixed/complete/roll-back", "mixed/complete/version-in-freeze")
+    """GUA-1 to GUA-7, INS-7, JOB-15b."""
+    assert_sound(
+        "7124", "7252", "7262", "7265", "7391", "7482", "mixed/complete/roll-back", "mixed/complete/version-in-freeze"
+    )
 
 
 @pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])

@@ -252,6 +252,8 @@ def _halted(result: PassResult) -> Wanted | None:
     settings, now = result.scope.settings, result.now
     away = {t.node for t in result.stage_warnings if t.code is Code.UNRESPONSIVE and stalls_at(t, settings) <= now}
     away |= {t.node for t in result.stage_warnings if t.code is Code.OVERDUE and is_silent(result.facts[t.node].node)}
+    unended = (t for t in result.stage_warnings if t.code is Code.JOB_NOT_DELETED and stalls_at(t, settings) <= now)
+    away |= {t.node for t in unended if t.node in result.facts and is_silent(result.facts[t.node].node)}
     # A drain with a timeout ends by itself (INT-9).
     away -= {name for name, drain in result.drains.items() if drain.phase is Phase.DRAINING and drain.start}
     refused = {name: o.reason for name, o in result.outcomes.items() if o.stands_still and o.reason is not None}

@@ -51,6 +51,8 @@ from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.reason import Code, Reason
 from nodewright.workloads import configmaps
 
+_STALLING = (Code.UNRESPONSIVE, Code.POD_NOT_CREATED, Code.JOB_NOT_DELETED)
+
 
 def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate = OPEN) -> NodeOutcome:
     """Plan the writes for one node, and compute its status and its reason for waiting."""
@@ -59,7 +61,7 @@ def plan_node(context: Context, facts: NodeFacts, decision: Decision, gate: Gate
     decision = without_claim(facts, decision)
     moments = (
         *(t.due for t in facts.stage_warnings),
-        *(stalls_at(t, settings) for t in facts.stage_warnings if t.code in (Code.UNRESPONSIVE, Code.POD_NOT_CREATED)),
+        *(stalls_at(t, settings) for t in facts.stage_warnings if t.code in _STALLING),
     )
     wakes: list[float] = [moment for moment in moments if moment > context.now]
     starts = plan_starts(context, facts, decision, gate, wakes)
