@@ -472,6 +472,10 @@ def rollbacks() -> Iterator[Case]:
     timed.plain("2.0.0", pkg={"stageTimeout": "1m"})
     timed.rollback()
     yield Case("RBK-3", lambda: [fleets.admission(timed, driver=engine_cluster.package("2.0.0", stageTimeout="5m"))])
+    lost = fleets.failed(fleets.REMOVABLE)
+    lost.rollback()
+    lost.revisions.clear()
+    yield Case("RBK-3", lambda: [fleets.admission(lost, driver=engine_cluster.package(**fleets.REMOVABLE))])
 
 
 GROUPS: Final[dict[str, Callable[[], Iterator[Case]]]] = {
