@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nodewright.agent.revert_contract import REVERTED
+from nodewright.agent.revert_contract import DIRECTORY, REVERTED
 from tests.unit.revert.hosts import MUTABLE
 from tests.unit.revert.test_agent import ALL_KINDS, GOOD
 
@@ -76,6 +76,11 @@ def lasting(host):
     return {name: value for name, value in host.state().items() if not name.startswith("run/active")}
 
 
+def is_held(host):
+    clocks = [each.with_name("clock") for each in (host / DIRECTORY).glob("*/armed")]
+    return any(each.read_text().split()[-1] == f"boot-{host.boots}" for each in clocks)
+
+
 def histories(host, monkeypatch, package, *, seed, sample):
     fuse, saved, chance = Fuse(monkeypatch), host.root.parent / "saved", random.Random(seed)
 
@@ -104,7 +109,10 @@ def histories(host, monkeypatch, package, *, seed, sample):
             host.wait(360, step=90)
             # No pod has come yet, so files of the protection may be left. Only the last Job can have confirmed.
             found = {name: each for name, each in lasting(host).items() if not re.search(OURS, name)}
-            assert found == old or (found == new and left == JOBS[-1:]), at
+            if is_held(host):  # a pod has run since the last write, so the change waits for its interrupt
+                assert left[0] in ("hold", "interrupt"), at
+                found.pop("boot/grub/nodewright.cfg", None)
+            assert found == old or (found == new and (left == JOBS[-1:] or is_held(host))), at
         was_reverted = finish(host, package, (*left, "confirm"))
         host.wait(360, step=180)
         assert lasting(host) == (old if was_reverted else new), (at, left, is_cut_off, power_cut)
