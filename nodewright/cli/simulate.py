@@ -35,7 +35,8 @@ from nodewright.simulator.report import render
 from nodewright.simulator.simulated_hosts import HostRule
 from nodewright.simulator.simulated_machines import FailRule, parse_fail_rule
 from nodewright.simulator.simulated_neighbours import NeighbourRule
-from nodewright.simulator.simulation_run import Played, Request, play
+from nodewright.simulator.simulation_request import Request
+from nodewright.simulator.simulation_run import Played, play
 from nodewright.simulator.time_left import TimeLeft
 from nodewright.words import counted, printable
 

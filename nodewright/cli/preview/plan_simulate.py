@@ -34,7 +34,7 @@ from nodewright.simulator.console import PlainConsole
 from nodewright.simulator.durations import Durations
 from nodewright.simulator.made_nodes import MadeNodes, NodesError, read_nodes
 from nodewright.simulator.made_pods import MadePods, PodsError, read_pods
-from nodewright.simulator.simulation_run import Request
+from nodewright.simulator.simulation_request import Request
 
 BUDGET: Final = Resource("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget", namespaced=True)
 _SHOWN: Final = (Output.JSON, Output.YAML)
