@@ -5,6 +5,7 @@ import tempfile
 
 import pytest
 
+from controller_runtime.testing.rules import Kind, Outcome
 from nodewright.simulator.simulated_reverts import SimulatedReverts
 from tests.cluster.scenario import Scenario, scenario
 from tests.cluster.test_kubectl_plugin import person
@@ -24,7 +25,7 @@ class Hosts:
     """The scenario's hosts, on which a minute passes in a second. While `cutting` is set, a change takes them away."""
 
     def __init__(self, s):
-        self.cutting, self.undone = False, []
+        self.cutting, self.interrupt_hangs, self.undone = False, False, []
         self.reverts = SimulatedReverts(
             lambda: s.stage.kubelets,
             cuts_off=lambda _step: self.cutting,
@@ -33,7 +34,12 @@ class Hosts:
             speed=60,
         )
         others = s.stage.kubelets.host
-        s.stage.kubelets.host = lambda step: self.reverts.decide(step) if step.cr == s.name else others(step)
+        s.stage.kubelets.host = lambda step: self._decide(step) if step.cr == s.name else others(step)
+
+    def _decide(self, step):
+        """A rule would hide the container from its host, which must know that the interrupt has begun."""
+        hangs = self.interrupt_hangs and "interrupt" in step.arguments[:1]
+        return self.reverts.decide(step) or (Outcome(kind=Kind.HANG) if hangs else None)
 
 
 async def until_reverted(s, node):
@@ -83,7 +89,7 @@ async def test_a_reverted_uninstall_is_repeated_by_a_rerun(s: Scenario) -> None:
 async def test_a_pause_and_a_deletion_leave_no_change_for_the_host_to_revert(s: Scenario) -> None:
     """RVT-3."""
     hosts, (node,) = Hosts(s), await s.nodes(1)
-    s.rules("stage=interrupt:hang")
+    hosts.interrupt_hangs = True
     await s.apply({"tuning": tuning(1, revertAfter="2h", interrupt=RESTART)})
     await s.until(lambda: s.ledger(container="interrupt"), "the interrupt runs", within=120)
     await s.annotate(pause="true")
