@@ -32,6 +32,14 @@ def test_any_other_change_stays(host, package, stages, content):
     assert (host.text("/etc/a"), is_armed(host)) == (content, False)
 
 
+def test_the_log_names_what_could_not_be_undone(host, capfd):
+    """RVT-3, RVT-4."""
+    scripts = [{"name": "a", "apply": "true"}, {"name": "b", "apply": "true", "undo": "exit 3"}]
+    package = {"host": {"scripts": scripts}, "interrupt": RESTART}
+    assert host.job("config", package) == host.job("release", package) == 0
+    assert "not undone: scripts[b] (its undo failed), scripts[a]" in capfd.readouterr().out
+
+
 def test_a_renamed_package_is_protected_although_it_runs_before_the_release(host):
     """RVT-3, RVT-4."""
     before = host.state()

@@ -31,7 +31,7 @@ def confirm(store: Store, protection: Protection, mode: str) -> None:
             _tidy(store)
             return
         if mode == RELEASE and change.has("reverted") and change.text("why").strip() == withdrawal.WHY:
-            output.say("the change is undone, because its interrupt has not run")
+            output.say(f"the host has undone {error_of(store, change)}")
             return
         if not store.is_lost(change):
             if mode == HOLD:
