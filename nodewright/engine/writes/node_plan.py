@@ -282,7 +282,7 @@ def _conditions(scope: Scope, facts: NodeFacts, entries: NodeState) -> tuple[Nod
     shown = {c.type: (c.status, c.reason) for c in found}
     # Rewrite a duplicated type, because one of the copies may be stale (B146).
     counts = Counter(c.type for c in found) if len(shown) < len(found) else {}
-    failing = any(entry.state is State.ERRORING for entry in entries.values())
+    failing = any(entry.state is State.ERRORING and entry.name in scope.spec.packages for entry in entries.values())
     wanted: tuple[NodeCondition, ...] = (
         NodeCondition(scope.keys.not_ready, "False", "Complete")
         if facts.complete

@@ -13,6 +13,7 @@ from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.outcome import Mode
 from nodewright.model.plan import MAX_BYTES, StatusDraft
 from nodewright.model.snapshot import PlanSettings
+from tests.unit.engine.following import until
 from tests.unit.engine.world import CR_NAME, World, package, replace
 
 S = Status
@@ -280,6 +281,22 @@ def test_every_selected_node_carries_status_label_and_condition() -> None:
         "n4": {"NotReady": ("True", "Incomplete"), "Erroring": ("False", "NotErroring")},
         "n5": {"NotReady": ("True", "Incomplete"), "Erroring": ("False", "NotErroring")},
     }
+
+
+@pytest.mark.parametrize("stage", ["apply", "config"])
+def test_a_node_stops_erroring_when_the_failed_package_leaves_the_spec(stage) -> None:
+    """CON-8: the entry stays, and nothing will ever run for it again."""
+    world = World("n1")
+    world.cr(packages={"kernel": package(), "tools": package()})
+    until(world, f"n1:tools-1.0.0:{stage}")
+    world.fail(next(name for name, job in world.jobs.items() if world.describe(job) == f"n1:tools-1.0.0:{stage}"))
+    world.run()
+    erroring = f"nodewright.nvidia.com/{CR_NAME}/Erroring"
+    assert {each.type: each.status for each in world.nodes["n1"].status.conditions}[erroring] == "True"
+    world.cr(packages={"kernel": package()})
+    world.run()
+    assert world.statuses() == {"n1": "complete"}
+    assert {each.type: each.status for each in world.nodes["n1"].status.conditions}[erroring] == "False"
 
 
 def test_a_condition_that_a_node_has_twice_is_written_though_one_of_them_is_right() -> None:
