@@ -1,7 +1,6 @@
 """Starts the inspections that are due, records their results, and deletes their Jobs (INS-2, INS-4, INS-7)."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from nodewright.api import keys
@@ -12,19 +11,19 @@ from nodewright.engine.inspections.capacity import RESERVED, Capacity
 from nodewright.engine.inspections.index import watched
 from nodewright.engine.inspections.jobs import is_being_changed, job_name, read_job, request_of
 from nodewright.engine.node.auxiliary_jobs import own_jobs
-from nodewright.engine.node.evidence import by_owner
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.repairs import is_reachable
 from nodewright.engine.rollout.cohorts import PREFERENCE
 from nodewright.engine.rollout.decision import Role
 from nodewright.engine.rollout.decisions import Decided
-from nodewright.engine.steps.auxiliary import AuxiliaryWrites, by_node, deletions
+from nodewright.engine.steps.auxiliary import AuxiliaryWrites, deletions
+from nodewright.engine.steps.lifecycle import Lifecycle
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.findings import record_reports
 from nodewright.engine.writes.starts import mounted_data
 from nodewright.model.inspection import unknown
 from nodewright.model.node_plan import JobCreate, NodePlan
-from nodewright.model.objects import Job
+from nodewright.model.objects import Job, Pod
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import ALREADY_EXISTS
@@ -41,69 +40,75 @@ def plan_inspections(
     context: Context, situation: Situation, holds: Holds, decided: Decided, cache: NodeCache, capacity: Capacity
 ) -> AuxiliaryWrites:
     """Plan the inspections. If no package asks for any, only leftover Jobs are deleted."""
-    jobs = own_jobs(context.snapshot, keys.INSPECT_STAGE)
-    if not jobs and not context.scope.inspects:
+    if not context.scope.inspects and not own_jobs(context.snapshot, keys.INSPECT_STAGE):
         return AuxiliaryWrites()
     capacity.settle(context.snapshot, context.now)
-    planner = _Planner(context, situation.facts, decided, cache)
-    planner.follow(jobs)
-    if context.mode is Mode.RUN:
-        planner.start(holds.inspect, capacity)
-    return AuxiliaryWrites(by_node(situation, planner.plans), deadlines=planner.deadlines)
+    return _Inspecting(context, situation, cache, holds.inspect, decided, capacity).plan()
 
 
-@dataclass(slots=True)
-class _Planner:
-    context: Context
-    facts: Mapping[str, NodeFacts]
-    decided: Decided
-    cache: NodeCache
-    plans: list[NodePlan] = field(default_factory=list)
-    deadlines: list[float] = field(default_factory=list)
-    occupied: set[str] = field(default_factory=set)
-    """The labels of the nodes that have their Job."""
-    kept: dict[str, list[Job]] = field(default_factory=dict)
-    """The Jobs that found something, by node label. Their logs stay until the next inspection or their TTL."""
+class _Inspecting(Lifecycle):
+    KIND = keys.INSPECT_STAGE
+    WHY_DELETED = "its inspection is recorded or no longer applies"
 
-    def follow(self, jobs: Sequence[Job]) -> None:
-        """Record the results of current Jobs, and delete the others."""
-        context = self.context
-        pods = by_owner(context.snapshot.objects.auxiliary_pods(context.cr.name))
-        for job in jobs:
-            label, own = job.metadata.labels.get(keys.LABEL_NODE, ""), pods.get(job.metadata.uid, ())
-            node = next((self.facts.get(each.node.name) for each in self.cache.labelled(label)), None)
-            is_current = node is not None and job.metadata.name == job_name(context.cr, node)
-            if is_current:
-                self.occupied.add(label)
-            if node is not None and is_current and self._may_inspect(node):
-                found = read_job(job, own, context.now)
-                if isinstance(found, dict):
-                    self.plans.append(record_reports(context, node, found))
-                else:  # another NodeWright's stage triggers no reconcile
-                    self.deadlines.append(min(found, context.now + POLL_SECONDS))
-            elif not is_current and _has_result(node) and any(pod.status.phase == "Failed" for pod in own):
-                self.kept.setdefault(label, []).append(job)
-            elif is_current or job.finished or not any(pod.status.phase == "Succeeded" for pod in own):
-                self.plans += deletions(self.cache, [job], "its inspection is recorded or no longer applies")
+    def __init__(
+        self,
+        context: Context,
+        situation: Situation,
+        cache: NodeCache,
+        next_nodes: Sequence[str],
+        decided: Decided,
+        capacity: Capacity,
+    ) -> None:
+        super().__init__(situation, cache)
+        self.context, self.facts, self.decided = context, situation.facts, decided
+        self._next_nodes, self._capacity = next_nodes, capacity
+        self._current: dict[str, str] = {}
+        """The name of the current Job, by the label of each node that has it."""
+        self._kept: dict[str, list[Job]] = {}
+        """The Jobs that found something, by node label. Their logs stay until the next inspection or their TTL."""
 
-    def start(self, next_nodes: Sequence[str], capacity: Capacity) -> None:
-        """Start as many of the due inspections as may run."""
+    def follow(self, job: Job, pods: Sequence[Pod]) -> NodePlan | float | None:
+        context, node = self.context, self._node_of(job)
+        if node is None or job.metadata.name != job_name(context.cr, node):
+            return None
+        self._current[node.label] = job.metadata.name
+        if not self._may_inspect(node):
+            return None
+        if isinstance(found := read_job(job, pods, context.now), dict):
+            return record_reports(context, node, found)
+        return min(found, context.now + POLL_SECONDS)  # another NodeWright's stage triggers no reconcile
+
+    def is_obsolete(self, job: Job, pods: Sequence[Pod]) -> bool:
+        label, phases = job.metadata.labels.get(keys.LABEL_NODE, ""), {pod.status.phase for pod in pods}
+        if self._current.get(label) == job.metadata.name:
+            return True
+        if "Failed" in phases and _has_result(self._node_of(job)):
+            self._kept.setdefault(label, []).append(job)
+            return False
+        return job.finished or "Succeeded" not in phases
+
+    def start(self) -> Iterator[NodePlan]:
         context, snapshot, now = self.context, self.context.snapshot, self.context.now
+        if context.mode is not Mode.RUN:
+            return
         self.deadlines += self.cache.inspections.next_slots(now)
         free, started = None, dict[str, str]()
-        for node, packages, reserve in self._due(next_nodes):
-            if not packages or node.label in self.occupied or node.name in snapshot.busy:
+        for node, packages, reserve in self._due(self._next_nodes):
+            if not packages or node.label in self._current or node.name in snapshot.busy:
                 continue
             self.deadlines.append(now + POLL_SECONDS)
-            free = capacity.free(snapshot, now) if free is None else free
+            free = self._capacity.free(snapshot, now) if free is None else free
             if free - len(started) <= reserve:
                 break
             if self._may_inspect(node):
-                started[node.name] = job_name(context.cr, node)
-                self.occupied.add(node.label)
-                self.plans.append(_create(context, node, started[node.name], packages))
-                self.plans += deletions(self.cache, self.kept.get(node.label, ()), "the next inspection begins")
-        capacity.take(context.cr.name, started, now)
+                started[node.name] = self._current[node.label] = job_name(context.cr, node)
+                yield _create(context, node, started[node.name], packages)
+                yield from deletions(self.cache, self._kept.get(node.label, ()), "the next inspection begins")
+        self._capacity.take(context.cr.name, started, now)
+
+    def _node_of(self, job: Job) -> NodeFacts | None:
+        records = self.cache.labelled(job.metadata.labels.get(keys.LABEL_NODE, ""))
+        return next((self.facts.get(each.node.name) for each in records), None)
 
     def _due(self, next_nodes: Sequence[str]) -> Iterator[tuple[NodeFacts, Sequence[str], int]]:
         """Yield the nodes by urgency, each with its packages and the number of places that it must leave free."""

@@ -1,6 +1,7 @@
 """Chooses the nodes that pull their images next, creates and deletes the Jobs for that, and records the results."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 
@@ -8,15 +9,17 @@ from nodewright.api import keys
 from nodewright.engine.cache.nodes import NodeCache
 from nodewright.engine.constraints.interface import Holds, Situation
 from nodewright.engine.node.stage_warnings import StageWarning
-from nodewright.engine.pulls.state import BACK_OFF, Pull, Pulls, own_pull_jobs
+from nodewright.engine.pulls.state import BACK_OFF, Pull, Pulls
 from nodewright.engine.rollout.batch_size import ceiling
 from nodewright.engine.rollout.decision import Role
 from nodewright.engine.rollout.decisions import Decided
-from nodewright.engine.steps.auxiliary import AuxiliaryWrites, by_node, deletions
+from nodewright.engine.steps.auxiliary import AuxiliaryWrites
+from nodewright.engine.steps.lifecycle import Lifecycle
 from nodewright.engine.writes.context import retry_after
 from nodewright.model import pull
 from nodewright.model.membership import membership_by
 from nodewright.model.node_plan import JobCreate, NodePatch, NodePlan
+from nodewright.model.objects import Job, Pod
 from nodewright.model.reason import Code
 from nodewright.model.write_key import job_key, node_key
 from nodewright.workloads.auxiliary_jobs import is_critical
@@ -32,25 +35,46 @@ def plan_pulls(situation: Situation, holds: Holds, decided: Decided, cache: Node
 
     `holds` is the combined result of all constraints.
     """
-    pulls = holds.pulls
-    deletes = _deletes(situation, cache, pulls)
+    lifecycle, pulls = _Pulling(situation, cache, holds, decided), holds.pulls
+    writes = lifecycle.plan()
     if pulls is None:
-        return AuxiliaryWrites(by_node(situation, deletes))
-    deadlines = [each.deadline for each in pulls.nodes.values() if each.deadline is not None]
-    writes = [_result(situation, each, each.result) for each in pulls.nodes.values() if each.result is not None]
-    due: list[Pull] = []
-    if pulls.may_start and not decided.starting:
-        due = list(islice(_next(situation, holds, pulls, decided), cache.limit))
-        writes += [plan for each in due if (plan := _start(situation, each)) is not None]
-        deadlines += _retries(situation, pulls)
+        return writes
     warnings = [
         StageWarning(Code.IMAGE_PULL, keys.PULL_STAGE, name, each.failure, 0.0)
         for name, each in sorted(pulls.nodes.items())
         if each.failure
     ]
     warnings += _left_behind(situation, pulls, decided) if warnings else ()
-    watched = frozenset(each.node.name for each in due if is_critical(situation.scope.settings))
-    return AuxiliaryWrites(by_node(situation, (*deletes, *writes)), warnings, deadlines, watched)
+    watched = frozenset(each.node.name for each in lifecycle.due if is_critical(situation.scope.settings))
+    return replace(writes, warnings=warnings, watched=watched)
+
+
+class _Pulling(Lifecycle):
+    KIND = keys.PULL_STAGE
+    WHY_DELETED = "its pull has failed or is no longer needed"
+
+    def __init__(self, situation: Situation, cache: NodeCache, holds: Holds, decided: Decided) -> None:
+        super().__init__(situation, cache)
+        self._holds, self._decided = holds, decided
+        pulls = holds.pulls.nodes.values() if holds.pulls is not None else ()
+        self._current = {each.job.metadata.name: each for each in pulls if each.job is not None}
+        self.due: list[Pull] = []
+
+    def follow(self, job: Job, pods: Sequence[Pod]) -> NodePlan | float | None:
+        """The constraint has already judged the Job, because it holds a node whose pull has failed."""
+        if (each := self._current.get(job.metadata.name)) is None:
+            return None
+        return each.deadline if each.result is None else _result(self.situation, each, each.result)
+
+    def is_obsolete(self, job: Job, pods: Sequence[Pod]) -> bool:
+        return not job.finished
+
+    def start(self) -> list[NodePlan]:
+        situation, pulls = self.situation, self._holds.pulls
+        if pulls is not None and pulls.may_start and not self._decided.starting:
+            self.due = list(islice(_next(situation, self._holds, pulls, self._decided), self.cache.limit))
+            self.deadlines += _retries(situation, pulls)
+        return [plan for each in self.due if (plan := _start(situation, each)) is not None]
 
 
 def _left_behind(situation: Situation, pulls: Pulls, decided: Decided) -> Iterator[StageWarning]:
@@ -159,13 +183,3 @@ def _start(situation: Situation, each: Pull) -> NodePlan | None:
 def _result(situation: Situation, each: Pull, result: pull.PullResult) -> NodePlan:
     patch = NodePatch({keys.pull_key(situation.scope.name): pull.dump(result)})
     return NodePlan(each.node.node, patch=patch)
-
-
-def _deletes(situation: Situation, cache: NodeCache, pulls: Pulls | None) -> Iterable[NodePlan]:
-    """Plan the deletion of unfinished pull Jobs that are no longer needed. Finished Jobs expire by their TTL."""
-    jobs = [job for job in own_pull_jobs(situation.snapshot) if not (job.finished or job.metadata.deletion_timestamp)]
-    if not jobs:
-        return ()
-    current = {each.job.metadata.name for each in pulls.nodes.values() if each.job} if pulls is not None else set()
-    unneeded = (job for job in jobs if job.metadata.name not in current)
-    return deletions(cache, unneeded, "its pull has failed or is no longer needed")
