@@ -14,7 +14,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import nox
-import nox.command
 
 from controller_runtime.testing.control_plane import GoMissingError, find_helm, ready_made
 
@@ -28,7 +27,6 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 _BIN = Path(sys.executable).parent
 _OLDEST_KUBERNETES = "1.30.3"
-_SHORT_SEEDS = 10
 _SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "500"))
 _CORES = os.cpu_count() or 1
 _SPREAD = ["-n", "auto", "--dist", "worksteal"]
@@ -146,18 +144,10 @@ def chart(session: nox.Session) -> None:
     _pytest(session, ["tests/chart"], *_SPREAD, "-m", "not slow")
 
 
-def _play_seeds(session: nox.Session, start: int, stop: int) -> None:
-    if not session.posargs and start < stop:
-        _python(session, "tests.simulation", f"--start={start}", f"--seeds={stop - start}", f"--processes={_CORES}")
-
-
 @nox.session(name="simulation-short")
 def simulation_short(session: nox.Session) -> None:
-    """The whole operator in virtual time: the regression seeds, the simulation's other fast tests, and the first 10
-    seeds.
-    """
+    """The whole operator in virtual time: the regressions, and a sample of each kind of history."""
     _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "not slow")
-    _play_seeds(session, 0, _SHORT_SEEDS)
 
 
 # --- what `make test-all` adds
@@ -165,17 +155,8 @@ def simulation_short(session: nox.Session) -> None:
 
 @nox.session(name="simulation-long")
 def simulation_long(session: nox.Session) -> None:
-    """The remaining seeds up to 500, and the planted bugs, which have to be found."""
-    seeds = "tests/simulation/test_simulation.py::test_no_seed_breaks_an_invariant_and_all_converge"
-    slow = ["-m", "slow", "--deselect", seeds]
-    failure = None
-    try:
-        _play_seeds(session, _SHORT_SEEDS, _SEEDS)
-    except nox.command.CommandFailed as error:  # the other histories still run
-        failure = error
-    _pytest(session, ["tests/simulation"], *_SPREAD, *slow, NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
-    if failure is not None:
-        raise failure
+    """The whole table, the remaining seeds, and the planted bugs, which have to be found."""
+    _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "slow", NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
 
 
 @nox.session
@@ -237,7 +218,7 @@ def lowest(session: nox.Session) -> None:
     locked = re.findall(tools, Path("requirements/dev.txt").read_text("utf-8"), re.MULTILINE)
     session.install("--quiet", *(each.replace(">=", "==") for each in allowed), *locked)
     session.install("--quiet", "--no-deps", "--no-build-isolation", "-e", ".")
-    _pytest(session, ["tests/unit"], *_SPREAD, "-m", "not slow")
+    _pytest(session, ["tests/unit"], *_SPREAD, "-m", "not slow", **_FEW_EXAMPLES)
 
 
 @nox.session(name="other-pythons", python=["3.12", "3.13"], venv_backend="venv", reuse_venv=True)
@@ -245,7 +226,7 @@ def other_pythons(session: nox.Session) -> None:
     """The tests of `unit` on the other Pythons that are installed; the others are skipped."""
     session.install("--quiet", "--require-hashes", "-r", "requirements/dev.txt")
     session.install("--quiet", "--no-deps", "--no-build-isolation", "-e", ".")
-    _pytest(session, ["tests/unit"], *_SPREAD, "-m", "not slow")
+    _pytest(session, ["tests/unit"], *_SPREAD, "-m", "not slow", **_FEW_EXAMPLES)
 
 
 @nox.session
@@ -298,7 +279,7 @@ def cluster(session: nox.Session) -> None:
 
 @nox.session
 def simulation(session: nox.Session) -> None:
-    """All 500 seeds and the planted bugs."""
+    """`simulation-short` and `simulation-long`."""
     _pytest(session, ["tests/simulation"], *_SPREAD, NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
 
 

@@ -29,6 +29,7 @@ from tests.faults.reading import (
     selects,
     spec,
     status,
+    wanted,
 )
 
 EDIT_SECONDS: Final = 3.0
@@ -451,12 +452,11 @@ class StatusIsTrue:
 
     def _complete(self, moment: Moment, cluster: ClusterState) -> None:
         cr_spec = spec(moment.new)
-        wanted = {f"{name}|{package['version']}" for name, package in cr_spec["packages"].items()}
         for node in cluster.nodes.values():
             if not selects(cr_spec, node) or moment.time - self._since.get(node.metadata.uid, 0.0) < EDIT_SECONDS:
                 continue
             state = entries(node, self._cr)
-            open_ = [key for key in wanted if not is_done(state.get(key))]
+            open_ = [key for key in wanted(cr_spec) if not is_done(state.get(key))]
             if open_:
                 self.broken.append(f"{_at(moment)}: reads complete while {node.name} has {open_} open")
 

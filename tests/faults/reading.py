@@ -2,6 +2,7 @@
 operator.
 """
 
+import hashlib
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -124,6 +125,17 @@ def selects(cr_spec: dict[str, Any], node: Node) -> bool:
     return all(labels.get(key) == value for key, value in selector.get("matchLabels", {}).items()) and all(
         matches(**one) for one in selector.get("matchExpressions", ())
     )
+
+
+def wanted(cr_spec: dict[str, Any]) -> set[str]:
+    """The keys of the entries that a complete node has."""
+    packages = cr_spec["packages"].items()
+    return {f"{name}|{each['version']}" for name, each in packages if not each.get("uninstall", {}).get("apply")}
+
+
+def config_digest(data: dict[str, str] | None) -> str:
+    """What an entry records of a `configMap` (CON-10)."""
+    return hashlib.sha256(msgspec.json.encode(data, order="sorted")).hexdigest()[:12] if data else ""
 
 
 def ignored(node: Node) -> bool:

@@ -1,124 +1,123 @@
-"""`python -m tests.simulation --seeds 10000 [--start N] [--processes N] [--portions N] [--shrink] [--plant BUG]
-[--tell]`.
+"""Plays histories. A single one is printed as a timeline. The exit code is 1 if one fails.
 
-Plays seeds, prints those that fail with what they contradict, and with `--shrink` keeps a short history of each in
-`regressions/`. The exit code is 1 if one failed. Strings hash the same in every run, so that a seed is the same history
-everywhere.
+python -m tests.simulation 17
+python -m tests.simulation guarded/soaking/edit-version
+python -m tests.simulation '*/*' 0-499 faults/0-499 edits/0-99 migration/0-9 --processes 2
 """
 
 import argparse
+import contextlib
+import json
+import os
 import sys
-import time
-from collections.abc import Iterable, Iterator
-from concurrent.futures import ProcessPoolExecutor
-from functools import partial
-from itertools import islice
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import asdict
+from itertools import chain, groupby
 from multiprocessing import get_context
-from pathlib import Path
 
 from nodewright.engine.cache import limit
+from tests.simulation.catalogue import KEPT, PLANTS, expand, played, row_of, scenario_of
 from tests.simulation.command import prepare_process
-from tests.simulation.plants import planted
-from tests.simulation.scenario import Scenario, draw
+from tests.simulation.scenario import Scenario
 from tests.simulation.shrink import shrunk
-from tests.simulation.world import Report, play
+from tests.simulation.world import Report
 
-REGRESSIONS = Path(__file__).parent / "regressions"
+_ROWS_OF_A_WORKER = 20
+"""A history leaves memory behind, so each worker is replaced after so many."""
 
 
 def main() -> int:
-    """See the module."""
-    arguments = _arguments()
-    prepare_process(logs=arguments.tell and arguments.play is not None)
-    if arguments.portions:
-        limit.NODE_LIMIT = arguments.portions
-    if arguments.play is not None:
-        return _play_files(arguments)
-    begun, failed, played = time.monotonic(), [], 0
-    seeds = range(arguments.start, arguments.start + arguments.seeds)
-    for report, spent in _played(seeds, arguments.processes, arguments.plant):
-        played += 1
-        if arguments.tell:
-            print("\n".join(report.history))
-        if report.failed or arguments.digests or arguments.seeds == 1:
-            _print(report, spent)
-        if report.failed:
-            failed.append(report.seed)
-            if arguments.first:
-                break
-    seconds = time.monotonic() - begun
-    print(f"{played} seeds from {arguments.start} in {seconds:.0f} s, failed: {failed or 'none'}", flush=True)
-    if arguments.shrink:
-        for seed in failed:
-            _shrink(seed, arguments.plant)
+    parser = _parser()
+    arguments = parser.parse_args()
+    arguments.histories += arguments.files
+    if arguments.seeds:
+        arguments.histories.append(f"faults/{arguments.start}-{arguments.start + arguments.seeds - 1}")
+    names = list(dict.fromkeys(chain.from_iterable(map(expand, arguments.histories))))[:: arguments.every]
+    if not names:
+        parser.error("no history matches; names look like 17, faults/17 or plain/rebooting/taint")
+    prepare_process(logs=arguments.logs)
+    limit.NODE_LIMIT = arguments.portions or limit.NODE_LIMIT
+    with PLANTS[arguments.plant].bug() if arguments.plant else contextlib.nullcontext():
+        failed = _play_all(names, arguments)
+        for name in failed if arguments.shrink else ():
+            _shrink(name, keeps=not arguments.plant)
     return 1 if failed else 0
 
 
-def _arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m tests.simulation")
-    parser.add_argument("--seeds", type=int, default=1)
-    parser.add_argument("--start", type=int, default=0)
-    parser.add_argument("--processes", type=int, default=1)
-    parser.add_argument(
-        "--portions", type=int, default=0, help="nodes that one pass meets, plans and picks; as if the fleet were large"
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.simulation", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--first", action="store_true", help="stop at the first that fails")
-    parser.add_argument("--shrink", action="store_true", help="keep a short history of each that fails")
-    parser.add_argument("--tell", action="store_true", help="print the history")
-    parser.add_argument("--digests", action="store_true", help="print a line for each seed")
-    parser.add_argument("--plant", default="", help="play with a planted bug")
-    parser.add_argument("--play", type=Path, nargs="+", help="play kept histories instead")
-    return parser.parse_args()
+    add = parser.add_argument
+    add("histories", nargs="*", help="a seed, a range of seeds, a pattern of names, or a JSON file")
+    add("--every", type=int, default=1, metavar="N", help="play only every Nth history")
+    add("--processes", type=int, default=1)
+    add("--first", action="store_true", help="stop at the first history that fails")
+    add("--tell", action="store_true", help="print the timeline of each history that fails")
+    add("--logs", action="store_true", help="print the operator's warnings and errors")
+    add("--digests", action="store_true", help="print a digest of each history's writes")
+    add("--shrink", action="store_true", help="keep a short form of each history that fails")
+    add("--portions", type=int, metavar="N", help="limit a reconcile to N nodes, as in a large fleet")
+    add("--plant", choices=PLANTS, metavar="BUG", help="play with a planted bug")
+    add("--seeds", type=int, metavar="N", help="also play N seeds of faults/")
+    add("--start", type=int, default=0, metavar="N", help="the first of those seeds")
+    add("--play", nargs="+", action="extend", dest="files", default=[], help=argparse.SUPPRESS)
+    return parser
 
 
-def one(seed: int, plant: str) -> tuple[Report, float]:
-    """Play a seed; with the CPU seconds it took."""
-    begun = time.process_time()
-    with planted(plant):
-        report = play(draw(seed))
-    return report, time.process_time() - begun
+def _play_all(names: list[str], arguments: argparse.Namespace) -> list[str]:
+    """Print each problem and a summary. Return the histories that failed."""
+    kinds, failed, excused, count = defaultdict(list), [], Counter(), 0
+    with get_context("fork").Pool(arguments.processes, maxtasksperchild=_ROWS_OF_A_WORKER) as pool:
+        reports = chain.from_iterable(pool.imap(_play, [list(row) for _, row in groupby(names, row_of)]))
+        for count, (name, report) in enumerate(zip(names, reports, strict=True), start=1):
+            excused.update(report.exemptions.keys())
+            if count % 25 == 0:
+                print(f"played {count} of {len(names)}, up to {name}", file=sys.stderr)
+            if len(names) == 1 or (arguments.tell and report.failed):
+                print(f"=== {name}", *_described(scenario_of(name)), *report.history, sep="\n")
+            if arguments.digests:
+                print(f"{name}: {report.writes} writes in {report.seconds:.0f} s, digest {report.digest}")
+            for problem in report.problems:
+                print(f"{name}: {problem}", flush=True)
+                kinds[problem.partition(":")[0]].append(name)
+            failed += [name] * report.failed
+            if failed and arguments.first:
+                break
+    for kind, found in sorted(kinds.items()):
+        print(f"{len(found):4} x {kind}: {' '.join(found[:6])}")
+    for exemption, applied in sorted(excused.items()):
+        print(f"exemption {exemption} applied in {applied} of {count} histories")
+    print(f"{len(failed)} of {count} histories failed ({sum(os.times()[:4]):.0f} s of CPU)")
+    return failed
 
 
-def _played(seeds: Iterable[int], processes: int, plant: str) -> Iterator[tuple[Report, float]]:
-    if processes <= 1:
-        yield from (one(seed, plant) for seed in seeds)
-        return
-    rest = iter(seeds)
-    fork = get_context("fork")  # processes that are started otherwise do not find `one` in a module that is run
-    with ProcessPoolExecutor(processes, mp_context=fork) as pool:
-        while batch := list(islice(rest, 50 * processes)):
-            yield from pool.map(partial(one, plant=plant), batch)
+def _play(names: list[str]) -> list[Report]:
+    return played([scenario_of(name) for name in names])
 
 
-def _print(report: Report, spent: float) -> None:
-    what = "; ".join(report.problems) or "good"
-    size = f"{report.writes} writes, {report.seconds:.0f} virtual s, {spent:.2f} s"
-    print(f"seed {report.seed}: {what} ({size}, {report.digest})", flush=True)
-
-
-def _play_files(arguments: argparse.Namespace) -> int:
-    failed = 0
-    for path in arguments.play:
-        with planted(arguments.plant):
-            report = play(Scenario.load(path))
-        if arguments.tell:
-            print("\n".join(report.history))
-        print(path.name, end=": ")
-        _print(report, 0.0)
-        failed += report.failed
-    return 1 if failed else 0
-
-
-def _shrink(seed: int, plant: str) -> None:
-    with planted(plant):
-        small, report = shrunk(draw(seed))
-    name = REGRESSIONS / f"{report.kind}-{seed}{'-' + plant if plant else ''}.json"
-    if plant:
-        print(small.to_json())
+def _shrink(name: str, *, keeps: bool) -> None:
+    small, report = shrunk(scenario_of(name), lambda each: played([each])[0])
+    if keeps:
+        path = KEPT / f"{report.kind}-{name}.json".replace("/", "-").replace(" ", "-")
+        path.write_text(small.to_json(), encoding="utf-8")
+        print(f"{name} is kept as kept/{path.stem}")
     else:
-        name.write_text(small.to_json(), encoding="utf-8")
-        print(f"seed {seed} is kept as {name.name}")
-    print("\n".join([*report.history[-60:], *report.problems]))
+        print(small.to_json())
+    print(*report.history[-60:], *report.problems, sep="\n")
+
+
+def _described(scenario: Scenario) -> Iterator[str]:
+    fields = asdict(scenario)
+    for name, spec in fields.pop("crs").items():
+        fields[name] = {
+            key: each for key, each in spec.items() if each and key not in ("nodeSelectors", "podNonInterruptLabels")
+        }
+    fields["installed"] = [f"{name} {each['version']}" for name, each in fields.get("installed", {}).items()]
+    for name, value in fields.items():
+        if value and name not in ("seed", "world", "happenings", "needs_moments", "operators"):
+            yield f"{name}: {json.dumps(value)}".replace('"', "")
 
 
 if __name__ == "__main__":

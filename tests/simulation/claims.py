@@ -15,7 +15,19 @@ from controller_runtime.testing.api_server import ApiRequest
 from nodewright.model.objects import Pod
 from tests.faults import claims as shared
 from tests.faults.journal import ClusterState, Moment
-from tests.faults.reading import KEY, Signals, boot_id_on, claimed, entries, holds, pick, spec, status
+from tests.faults.reading import (
+    KEY,
+    Entry,
+    Signals,
+    boot_id_on,
+    claimed,
+    config_digest,
+    entries,
+    holds,
+    pick,
+    spec,
+    status,
+)
 from tests.simulation.conduct import UNDER_WAY_SECONDS, Conduct, Turns
 from tests.simulation.journal import Journal, Write
 
@@ -36,6 +48,9 @@ class Claims:
         self.rejoined_at: dict[str, float] = {}
         self.rejections = Counter[str]()
         """By node, the operator's writes that were rejected since the last one that was stored."""
+        self.reapplies = False
+        """Whether a reboot sends a node's entries back (RTR-5)."""
+        self._rebooted_at: dict[tuple[str, str], float] = {}
         self.spoken: list[tuple[str, Any]] = []
         for cr in crs:
             self.spoken += [
@@ -64,6 +79,12 @@ class Claims:
         found = []
         if moment.kind == "Node" and moment.by_operator:
             del self.rejections[moment.name]
+        for cr in cluster.crs.values() if self.reapplies else ():
+            known = status(cr).get("nodeBootIds", {})
+            rebooted = (
+                name for name, node in cluster.nodes.items() if known.get(name) != node.status.node_info.boot_id
+            )
+            self._rebooted_at |= {(cr.metadata.name, name): moment.time for name in rebooted}
         for index, (name, claim) in enumerate(self.spoken):
             claim.see(moment, cluster)
             fresh = claim.broken[self._told[index] :]
@@ -105,6 +126,11 @@ class Claims:
     def just_reset(self, cr: str, node: str, now: float) -> bool:
         """Whether a pass may still be under way that does not know of it."""
         return now - self.reset_at.get((cr, node), -1e9) < UNDER_WAY_SECONDS
+
+    def is_reapplied(self, cr: str, node: str, now: float) -> bool:
+        """Whether the status has not had the node's boot ID lately, so that the node may start again (RTR-5)."""
+        at = self._rebooted_at.get((cr, node))
+        return at is not None and (now - at < UNDER_WAY_SECONDS or self.in_doubt(now))
 
     def away(self, node: str, now: float) -> bool:
         """Whether somebody moved the node in or out lately."""
@@ -187,7 +213,10 @@ class State(shared.StateGoesForward, Again):
     def __init__(self, cr: str, claims: Claims) -> None:
         super().__init__(cr, claims.signals)
         self.cr = cr
+        self._claims = claims
         self._former: set[str] = set()
+        self._before: dict[str, Entry] = {}
+        self._packages: dict[str, Any] = {}
 
     def again(self) -> None:
         """The first spec may be another than the last was, and generations say nothing of Jobs from before."""
@@ -199,8 +228,27 @@ class State(shared.StateGoesForward, Again):
     def see(self, moment: Moment, cluster: ClusterState) -> None:
         """See `Claim`."""
         assert isinstance(moment, Write)
-        if moment.kind != "Node" or moment.by_operator:
+        if (cr := cluster.crs.get(self.cr)) is not None:
+            self._packages = spec(cr)["packages"]
+        if moment.kind != "Node":
             super().see(moment, cluster)
+        elif moment.by_operator and not self._claims.is_reapplied(self.cr, moment.name, moment.time):
+            self._before = entries(moment.old, self.cr)
+            super().see(moment, cluster)
+
+    def _left(self, old: Entry, after: dict[str, Entry]) -> str:
+        """An uninstall removes the entries of all versions."""
+        own = (each for each in self._before.values() if each["name"] == old["name"])
+        is_over = any(each["stage"].startswith("uninstall") and each.get("run") in self._completed for each in own)
+        return "" if is_over else super()._left(old, after)
+
+    def _step(self, old: Entry | None, new: Entry | None, after: dict[str, Entry], generation: int) -> str:
+        """A change of the configuration may land long after its edit (CHG-1, CHG-2)."""
+        if old and new and new.get("configKeys") and (new["stage"], new["state"]) == ("config", "in_progress"):
+            data = self._packages.get(new["name"], {}).get("configMap")
+            if old.get("config", "") != config_digest(data) or old.get("configKeys") != new["configKeys"]:
+                return ""
+        return super()._step(old, new, after, generation)
 
 
 class Jobs(shared.JobsFollowState, Again):

@@ -1,4 +1,4 @@
-"""What the commands of both kinds of histories share, so that a history is the same wherever it is played."""
+"""Sets up the command, so that a history is the same wherever it is played."""
 
 import gc
 import logging
@@ -23,9 +23,9 @@ def prepare_process(*, logs: bool = False) -> None:
         logging.disable(logging.CRITICAL)
 
 
-def run_command(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run `python -m MODULE`, as a developer does to replay a history."""
+def run_command(*arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run the command, as a developer does to replay a history."""
     return subprocess.run(
-        [sys.executable, "-m", module, *arguments],
+        [sys.executable, "-m", "tests.simulation", *arguments],
         cwd=Path(__file__).parents[2], env=os.environ | _SAME_HASHES, capture_output=True, text=True, check=False,
     )  # fmt: skip

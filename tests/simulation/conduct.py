@@ -24,6 +24,7 @@ from tests.faults.reading import (
     selects,
     spec,
     status,
+    wanted,
 )
 from tests.simulation.journal import Write
 
@@ -160,7 +161,7 @@ def _precedes(before: NodeWrightObject, cr: NodeWrightObject, node: Node) -> boo
         return False
     state = entries(node, before.metadata.name)
     done = {key for key, entry in state.items() if is_done(entry)}
-    return not {f"{name}|{package['version']}" for name, package in fields["packages"].items()} <= done
+    return not wanted(fields) <= done
 
 
 class Conduct:
@@ -211,6 +212,8 @@ class Conduct:
         claim = claimed(old)
         node, cr = cluster.nodes.get(claim.node), cluster.crs.get(claim.cr)
         if node is None or node.metadata.uid != claim.node_uid or cr is None or cr.metadata.deletion_timestamp:
+            return
+        if self._claims.is_reapplied(claim.cr, claim.node, now):
             return
         if not any(owner.uid == cr.metadata.uid for owner in old.metadata.owner_references):
             return
@@ -292,4 +295,5 @@ class Storm:
 
 
 def _cordons(node: Any) -> set[str]:
-    return {key for key in node.metadata.annotations if key.startswith("nodewright.nvidia.com/cordon_")}
+    ours = (f"{KEY}/cordon_", f"{KEY}/runtimeRequiredCordon")
+    return {key for key in node.metadata.annotations if key.startswith(ours)}

@@ -21,6 +21,12 @@ CONFIGMAPS: Final = "/api/v1/namespaces/nodewright/configmaps"
 PODS: Final = "/api/v1/namespaces/nodewright/pods"
 
 
+def merged(spec: dict[str, Any], patch: dict[str, Any]) -> dict[str, Any]:
+    """The result of a merge patch."""
+    changed = {key: merged(spec.get(key, {}), each) if isinstance(each, dict) else each for key, each in patch.items()}
+    return {key: each for key, each in (spec | changed).items() if each is not None}
+
+
 class Hand:
     """Each method is one act."""
 
@@ -67,6 +73,17 @@ class Hand:
             {"status": {"status": "complete", "nodeStatus": {"n0": "complete", "nobody": "erroring"},
                         "completeNodes": "7/7"}},
         )  # fmt: skip
+
+    def store(self, kind: str, name: str, spec: dict[str, Any], *, replaces: bool = False) -> None:
+        """Create a policy, or merge into its spec, or replace its spec."""
+        path = f"/apis/{KEY}/v1alpha1/{kind.lower()[:-1]}ies/{name}"
+        whole = [{"op": "replace", "path": "/spec", "value": spec}], "application/json-patch+json"
+        if self.ask("PATCH", path, *(whole if replaces else [{"spec": spec}]))["kind"] == "Status":
+            self._server.load({"apiVersion": f"{KEY}/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+
+    def config_of(self, cr: str, package: str, version: str) -> dict[str, str]:
+        """The data of a package's ConfigMap."""
+        return self.ask("GET", f"{CONFIGMAPS}/{cr}-{package}-{version}").get("data") or {}
 
     def is_there(self, name: str) -> bool:
         """Whether a NodeWright of that name is, in deletion or not."""

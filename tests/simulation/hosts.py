@@ -12,7 +12,7 @@ from typing import Any
 
 from controller_runtime.testing.ledger import Entry, Event, Ledger
 from tests.faults.journal import ClusterState, Moment
-from tests.faults.reading import entries, is_done, spec
+from tests.faults.reading import entries, is_done, spec, wanted
 from tests.simulation.journal import Write
 from tests.simulation.scenario import Scenario
 
@@ -136,10 +136,9 @@ class CompleteIsTrue:
     def at_the_end(self, cluster: ClusterState) -> Iterator[str]:
         """Check the packages of the final specs again: a stage of another version may have changed the host since."""
         for cr in self._crs:
-            wanted = {f"{name}|{package['version']}" for name, package in spec(cluster.crs[cr])["packages"].items()}
             for node in cluster.nodes.values():
                 for key, entry in entries(node, cr).items():
-                    if key in wanted:
+                    if key in wanted(spec(cluster.crs[cr])):
                         yield from self._check(node, cr, key, entry)
 
     def _changed(self, moment: Write, cr: str, before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:

@@ -12,9 +12,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from nodewright.api.crd import legacy_crds
+from nodewright.migration import hold, takeover
 from tests.faults.journal import ClusterState
 from tests.faults.reading import KEY, status
 from tests.simulation.journal import Write
+from tests.simulation.planting import Plant, returns
 from tests.simulation.scenario import Scenario, draw
 from tests.simulation.world import World
 
@@ -29,12 +31,18 @@ LEFT_BEHIND: Final = (
     ("apply", "in_progress", ()),
 )
 """Stage and state of the only entry on every fourth node, and the stages that were complete."""
+PLANTS = {
+    # MIG-4: a NodeWright goes on before its nodes have been written.
+    "stamp-first": Plant("migration/0-3", "stamp: ", returns(takeover.Takeover, "_write_nodes", None)),
+    # MIG-3.
+    "old-operator-ignored": Plant("migration/0-3", "hold: ", returns(hold, "holders", ())),
+}
 
 
 def scenario_of(seed: int) -> Scenario:
     """The scenario of a seed, with the old copies removed two minutes after they were taken over."""
     drawn = draw(seed)
-    return replace(drawn, deletes=False, settings={**drawn.settings, "legacy_cleanup_delay": 120.0})
+    return replace(drawn, world="migration", deletes=False, settings={**drawn.settings, "legacy_cleanup_delay": 120.0})
 
 
 def _is_stamped(cr: Any) -> bool:

@@ -2,9 +2,18 @@
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from typing import NamedTuple
 from unittest import mock
 
 Bug = Callable[[], AbstractContextManager[object]]
+
+
+class Plant(NamedTuple):
+    history: str
+    """The histories that show it. The first of a range is known to; the others are for when the seeds change."""
+    kind: str
+    """A pattern for the beginning of the problem that must be reported."""
+    bug: Bug
 
 
 def replaced(owner: object, name: str, value: object) -> Bug:

@@ -1,6 +1,5 @@
 """Bugs to plant in the fault histories. Each takes away one thing that the design relies on, and must be found."""
 
-from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace as replace_fields
 
 from msgspec.structs import replace
@@ -23,13 +22,26 @@ from nodewright.operator.writes.job_writes import JobWrites
 from nodewright.operator.writes.node_sequence import NodeSequence
 from nodewright.operator.writes.node_writes import NodeWrites
 from nodewright.operator.writes.write_memory import WriteMemory
-from tests.simulation.planting import Bug, replaced, returns, together, wrapped
+from tests.simulation.planting import Bug, Plant, replaced, returns, together, wrapped
 from tests.simulation.plants_of_drains import PLANTS_OF_DRAINS, slot_is_free
 
-
-def planted(name: str) -> AbstractContextManager[object]:
-    """With that bug; "" is none."""
-    return PLANTS[name]() if name else nullcontext()
+MET_BY = {
+    "protected-ignored": 185, "blind-patches": 144, "others-cordon-released": 129, "no-relist-difference": 122,
+    "blockers-skipped": 58, "others-cordon-taken": 45, "terminating-is-gone": 105, "timeout-forgotten": 36,
+    "alone-worked-on": 48, "everything-evicted": 21, "fresh-run-each-time": 19, "group-of-one": 17,
+    "members-owe-again": 17, "serial-forgotten": 13, "no-fence": 6, "refusal-is-failure": 4,
+    "own-writes-unseen": 7, "pick-apart": 2, "evicted-again": 1, "late-drain-unwatched": 1,
+    "failed-frees-place": 25, "reboot-unconfirmed": 51, "upgrade-without-apply": 18,
+}  # fmt: skip
+"""The seed that meets a planted bug, where it is not the first: the search begins there."""
+FOUND_AS = {
+    "waiting-not-counted": "budget: ",
+    "drains-hold-no-slot": "budget: ",
+    "failed-frees-place": "budget: .* out of service",
+    "reboot-unconfirmed": "host: .* has not had its reboot",
+    "upgrade-without-apply": "host: .* has not had a successful apply",
+}
+"""What must be reported for the bugs that prove the safety claims, so that no other claim finds them in their place."""
 
 
 async def _marks_first(carry_out, self, cr, plan, memory, tally):
@@ -100,7 +112,7 @@ def _upgrades_at_once(next_version, *arguments):
     return replace(entry, stage=Stage.UPGRADE if entry.upgrade_pending else entry.stage, upgrade_pending=False)
 
 
-PLANTS: dict[str, Bug] = {
+_BUGS: dict[str, Bug] = {
     # JOB-3: state first, mark second.
     "mark-before-state": wrapped(NodeSequence, "carry_out", _marks_first),
     # LIF-12: the entry with its run comes before the Job.
@@ -163,4 +175,8 @@ PLANTS: dict[str, Bug] = {
     # SAF-6: where no `apply` has succeeded, a higher version runs `apply` first.
     "upgrade-without-apply": wrapped(version_changes, "_next_version", _upgrades_at_once),
     **PLANTS_OF_DRAINS,
+}
+PLANTS = {
+    name: Plant(f"faults/{MET_BY.get(name, 0)}-{MET_BY.get(name, 0) + 299}", FOUND_AS.get(name, r"\w+: "), bug)
+    for name, bug in _BUGS.items()
 }

@@ -37,6 +37,8 @@ class Scenario:
     """Whether the NodeWrights are deleted at the end."""
     workloads: list[dict[str, Any]] = field(default_factory=list)
     """Other people's pods, which drains meet: see `workloads`."""
+    world: str = "faults"
+    """Which world plays it: see `catalogue`."""
 
     def to_json(self) -> str:
         """One happening a line, so that a person can read it."""

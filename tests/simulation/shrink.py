@@ -5,17 +5,17 @@ Bounded by the number of tries, each of which is a whole run: what is found does
 the command.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
 
 from tests.simulation.scenario import Scenario
-from tests.simulation.world import Report, play
+from tests.simulation.world import Report
 
 TRIES = 400
 
 
-def shrunk(scenario: Scenario, *, tries: int = TRIES) -> tuple[Scenario, Report]:
+def shrunk(scenario: Scenario, play: Callable[[Scenario], Report], *, tries: int = TRIES) -> tuple[Scenario, Report]:
     """A scenario that breaks the same claim with as little as was found within so many tries, and how it goes."""
     best, report = scenario, play(scenario)
     if not report.failed:

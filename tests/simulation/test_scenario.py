@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.simulation.drawn_drains import EVICTION_EFFECTS
+from tests.simulation.drawn_edits import draw_edits
 from tests.simulation.drawn_hosts import RESCUES
+from tests.simulation.edited import Edits
 from tests.simulation.faults import _REASONS
 from tests.simulation.happenings import Happenings
-from tests.simulation.plants import PLANTS, planted
 from tests.simulation.scenario import EFFECTS, Scenario, draw
 from tests.simulation.workloads import SINGLE
 
@@ -148,13 +149,7 @@ def test_a_seed_draws_the_same_again_and_reads_back_from_its_file(tmp_path: Path
         assert Scenario.load(path) == one == draw(one.seed)
 
 
-def test_there_are_as_many_plants_as_the_note_says() -> None:
-    note = (Path(__file__).parents[2] / "docs" / "design" / "simulation.md").read_text(encoding="utf-8")
-    assert f"{len(PLANTS)} planted bugs" in note
-
-
-@pytest.mark.parametrize("plant", sorted(PLANTS))
-def test_a_bug_can_be_planted(plant: str) -> None:
-    """What it takes the place of may have got another name; `test_simulation` would tell minutes later."""
-    with planted(plant):
-        pass
+def test_the_edits_histories_draw_everything_that_they_can_play() -> None:
+    drawn = Counter(do for seed in range(100) for do in {each["do"] for each in draw_edits(seed).happenings})
+    own = [name.removeprefix("_do_").replace("_", "-") for name in vars(Edits) if name.startswith("_do_")]
+    assert min(drawn[name] for name in own) >= OFTEN_ENOUGH, drawn

@@ -1,93 +1,137 @@
-"""The whole operator under seeded disasters: nothing is broken at any moment, a seed is one history, and planted bugs
-are found.
+"""No history breaks a claim, a name is always the same history, and the checks find each planted bug.
 
-Runs as a command of its own: strings hash the same there in every run, so that a seed that fails here fails everywhere.
+Each test runs the command, in which strings hash the same in every run: a history that fails here fails everywhere.
 """
 
 import re
-from functools import partial
+import zlib
+from itertools import groupby, islice
 from pathlib import Path
 
 import pytest
 
+from tests.simulation.catalogue import PLANTS, expand
+from tests.simulation.combined.table import CELLS, MOMENTS
 from tests.simulation.command import SEEDS, run_command
-from tests.simulation.plants import PLANTS
 
-pytestmark = pytest.mark.timeout(2500)  # in the background of `make test-all`, the commands get little of the CPU
+pytestmark = pytest.mark.timeout(7200)  # in the background of `make test-all`, the commands get little of the CPU
 
-HERE = Path(__file__).parent
-AT_A_TIME = 100
-"""Seeds of one test, whose deadline must not depend on how many there are in all."""
-FOUND_WITHIN = 300
-"""A planted bug is found within so many seeds."""
-MET_BY = {
-    "protected-ignored": 185, "blind-patches": 144, "others-cordon-released": 129, "no-relist-difference": 122,
-    "blockers-skipped": 58, "others-cordon-taken": 45, "terminating-is-gone": 105, "timeout-forgotten": 36,
-    "alone-worked-on": 48, "everything-evicted": 21, "fresh-run-each-time": 19, "group-of-one": 17,
-    "members-owe-again": 17, "serial-forgotten": 13, "no-fence": 6, "refusal-is-failure": 4,
-    "own-writes-unseen": 7, "pick-apart": 2, "evicted-again": 1, "late-drain-unwatched": 1,
-    "failed-frees-place": 25, "reboot-unconfirmed": 51, "upgrade-without-apply": 18,
-}  # fmt: skip
-"""The seed that meets a planted bug, where it is not the first: the search begins there."""
-FOUND_AS = {
-    "waiting-not-counted": "budget: ",
-    "drains-hold-no-slot": "budget: ",
-    "failed-frees-place": "budget: .* out of service",
-    "reboot-unconfirmed": "host: .* has not had its reboot",
-    "upgrade-without-apply": "host: .* has not had a successful apply",
-}
-"""What must be reported for the bugs that prove the safety claims, so that no other claim finds them in their place."""
+SCATTERED = sorted(CELLS, key=lambda name: (name.split("/")[1], zlib.crc32(name.encode())))
+SAMPLE = [name for _, cells in groupby(SCATTERED, key=lambda name: name.split("/")[1]) for name in islice(cells, 2)]
+"""Two events at each moment. `make test-all` plays every cell."""
 
 
-command = partial(run_command, "tests.simulation")
+def assert_sound(*arguments: str) -> None:
+    ended = run_command(*arguments)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+
+
+def seeds(prefix: str, quick: int, total: int) -> list:
+    """The first `quick` seeds, and then the others in `slow` portions."""
+    rest = (f"{prefix}{start}-{min(start + 50, total) - 1}" for start in range(quick, total, 50))
+    return [f"{prefix}0-{quick - 1}", *(pytest.param(each, marks=pytest.mark.slow) for each in rest)]
+
+
+@pytest.mark.parametrize("histories", [["case/*"], SAMPLE], ids=["cases", "cells"])
+def test_the_guarantees_hold_in_a_sample(histories):
+    """GUA-1, GUA-2, GUA-3, GUA-4, GUA-5, GUA-6, GUA-7, RBK-4, RBK-6."""
+    assert_sound(*histories, "--tell")
+
+
+def test_the_sample_has_every_moment():
+    assert {name.split("/")[1] for name in SAMPLE} >= set(MOMENTS)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", range(0, SEEDS, AT_A_TIME))
-def test_no_seed_breaks_an_invariant_and_all_converge(start: int) -> None:
-    """Invariants 1 to 4 and 7 to 10 (5 and 6 are not looked at here); LIF-2: whatever happens, the rollout ends, and
-    ends in silence.
+@pytest.mark.parametrize("row", sorted({name.rpartition("/")[0] for name in CELLS}))
+def test_the_guarantees_hold_for_every_event_at_every_moment(row):
+    """GUA-1 to GUA-7, LIF-1."""
+    assert_sound(f"{row}/*", "--tell")
+
+
+@pytest.mark.parametrize("histories", seeds("", 6, SEEDS))
+def test_the_guarantees_hold_for_any_combination_of_features(histories):
+    """Also BUD-1, BUD-4, BUD-5, BUD-8, BUD-10, WIN-1 to WIN-4, WIN-7, HLT-2 to HLT-5, HLT-7 to HLT-9, WRK-1 to WRK-6,
+    WRK-9, SAF-1 to SAF-3, ROL-6, ROL-12, ROL-14 and ROL-16.
     """
-    ended = command("--start", str(start), "--seeds", str(min(AT_A_TIME, SEEDS - start)), "--processes", "2")
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert_sound(histories, "--tell")
+
+
+@pytest.mark.parametrize("histories", seeds("faults/", 10, SEEDS))
+def test_no_fault_breaks_an_invariant_and_every_rollout_ends(histories):
+    """Invariants 1 to 4 and 7 to 10; LIF-2, ROL-1, ROL-2, ROL-10, ROL-13, ROL-14, ROL-17, ROL-18, ROL-19."""
+    assert_sound(histories)
+
+
+@pytest.mark.parametrize("histories", seeds("edits/", 4, SEEDS // 5))
+def test_edits_in_the_middle_of_a_rollout_end_complete_and_leave_nothing(histories):
+    """ROL-6 to ROL-17, LIF-9, CHG-1 to CHG-13, INT-1, INT-3, INT-11, INT-16, RTR-1, RTR-5, CON-5, CON-8, CON-17."""
+    assert_sound(histories)
+
+
+@pytest.mark.parametrize("histories", seeds("migration/", 4, 10))
+def test_a_migration_loses_nothing_and_runs_nothing_twice(histories):
+    """MIG-3, MIG-4, MIG-5, LIF-2."""
+    assert_sound(histories)
 
 
 @pytest.mark.slow
-def test_a_fleet_that_no_pass_takes_as_a_whole_converges_too() -> None:
-    """B161, LIF-4: what a pass leaves for the next one comes, whatever else has to be done."""
-    ended = command("--seeds", str(max(SEEDS // 10, 40)), "--processes", "2", "--portions", "2")
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+def test_a_fleet_that_no_reconcile_takes_as_a_whole_converges_too():
+    """B161, LIF-4: what a reconcile leaves for the next one is done, whatever else happens."""
+    assert_sound(f"faults/0-{max(SEEDS // 10, 40) - 1}", "--portions", "2")
+
+
+def test_kept_histories_stay_fixed():
+    """Each once broke an invariant."""
+    assert_sound("kept/*")
 
 
 @pytest.mark.slow
-def test_a_seed_is_the_same_history_byte_for_byte() -> None:
-    runs = [re.findall(r"[0-9a-f]{32}", command("--seeds", "5", "--digests").stdout) for _ in range(2)]
-    assert len(runs[0]) == 5
-    assert runs[0] == runs[1]
+def test_the_seeds_that_found_a_bug_stay_sound():
+    """GUA-1 to GUA-7, INS-7, JOB-15b."""
+    assert_sound("7124", "7252", "7262", "7265", "7391", "7482", "--tell")
+
+
+@pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
+def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
+    """SAF-5, JOB-10."""
+    ended = run_command(cell)
+    assert (ended.returncode, ended.stdout.count("n0 reboots")) == (0, 1), ended.stdout
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plant", sorted(PLANTS))
-def test_a_planted_bug_is_found(plant: str) -> None:
-    start = str(MET_BY.get(plant, 0))
-    ended = command("--start", start, "--seeds", str(FOUND_WITHIN), "--first", "--plant", plant)
-    assert ended.returncode == 1, f"{plant} is not found within {FOUND_WITHIN} seeds\n{ended.stdout}{ended.stderr}"
+@pytest.mark.parametrize("name", PLANTS)
+def test_a_planted_bug_is_found(name):
+    plant = PLANTS[name]
+    ended = run_command(plant.history, "--first", "--plant", name)
     assert "observed -1" not in ended.stdout, "the bug no longer fits the code, and every reconcile crashes"
-    problem = FOUND_AS.get(plant, r"\w+: ")
-    assert re.search(rf"^seed \d+: {problem}", ended.stdout, re.MULTILINE), ended.stdout + ended.stderr
+    histories = "|".join(map(re.escape, expand(plant.history)))
+    assert re.search(rf"^({histories}): {plant.kind}", ended.stdout, re.MULTILINE), ended.stdout + ended.stderr
+
+
+@pytest.mark.parametrize("name", PLANTS)
+def test_a_planted_bug_still_fits_the_code(name):
+    """What it replaces may have been renamed, which the test above would tell only in `make test-all`."""
+    with PLANTS[name].bug():
+        assert expand(PLANTS[name].history)
+
+
+def test_there_are_as_many_planted_bugs_as_the_design_note_says():
+    note = (Path(__file__).parents[2] / "docs" / "design" / "simulation.md").read_text(encoding="utf-8")
+    assert f"{len(PLANTS)} planted bugs" in note
 
 
 @pytest.mark.slow
-def test_a_failing_history_becomes_short() -> None:
-    ended = command("--seeds", str(FOUND_WITHIN), "--first", "--shrink", "--plant", "fresh-run-each-time")
+def test_a_name_is_the_same_history_byte_for_byte():
+    names = ("4", "faults/0-4", "edits/1")
+    first, second = (re.findall(r"digest \w{32}", run_command(*names, "--digests").stdout) for _ in range(2))
+    assert len(first) == 7
+    assert first == second
+
+
+@pytest.mark.slow
+def test_a_failing_history_becomes_short():
+    ended = run_command(PLANTS["fresh-run-each-time"].history, "--first", "--shrink", "--plant", "fresh-run-each-time")
     assert "runs again without a signal" in ended.stdout, ended.stdout + ended.stderr
     kept = ended.stdout.split('"happenings": [')[1].split("]")[0]
     assert kept.count('"do"') <= 3, kept
-
-
-def test_kept_histories_stay_fixed() -> None:
-    """Each once broke an invariant."""
-    kept = sorted(str(path) for path in (HERE / "regressions").glob("*.json"))
-    if kept:
-        ended = command("--play", *kept)
-        assert ended.returncode == 0, ended.stdout + ended.stderr

@@ -11,7 +11,7 @@ import random
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from controller_runtime.testing.api_server import ApiRequest, ApiResponse, ApiServer, EmbeddedClient
@@ -49,6 +49,7 @@ SILENT_FOR = 900.0
 TIMING = Timing(
     step_seconds=0.3, look_seconds=0.2, back_off_seconds=2.0, back_off_limit_seconds=10.0, silence_seconds=20.0
 )
+crds = cache(all_crds)
 
 
 @dataclass(slots=True)
@@ -109,7 +110,7 @@ class _StopError(Exception):
 class World:
     """See the module. Made in the loop in which it runs."""
 
-    def __init__(self, scenario: Scenario, report: Report, *, stop_early: bool) -> None:
+    def __init__(self, scenario: Scenario, report: Report, *, stop_early: bool, hosts: Hosts | None = None) -> None:
         self.scenario = scenario
         self.report = report
         self._stop_early = stop_early
@@ -131,7 +132,7 @@ class World:
         self.claims = Claims(list(scenario.crs))
         self.drains = Drains(scenario, self.claims, self.journal)
         self.claims.also("drain", self.drains)
-        self.hosts = Hosts(scenario)
+        self.hosts = hosts or Hosts(scenario)
         self.completions = CompleteIsTrue(list(scenario.crs), self.hosts)
         self.claims.also("host", self.completions)
         self.faults.answered = self._answered
@@ -158,7 +159,7 @@ class World:
 
     def _prepare(self) -> None:
         self.server.load({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
-        for crd in all_crds():
+        for crd in crds():
             self.server.load(crd)
         self.kubelet_client = EmbeddedClient(self.server, user_agent="kubelet", clock=self.clock)
         self.template = NodeTemplate(labels={"pool": "a"}, annotations={**PLANTED, COUNTER: "0"})
@@ -217,7 +218,7 @@ class World:
                 self.hand.delete_cr(name)
             await self._until(lambda: not self.journal.now.crs, CONVERGES_WITHIN, "deletion")
             await self._until(lambda: not self.journal.now.jobs, CONVERGES_WITHIN, "collection of Jobs")
-            for problem in left_by_deletion(self.journal.now):
+            for problem in left_by_deletion(self.journal.now, self.hand):
                 self._complain(f"deletion: {problem}")
 
     async def _mend(self) -> None:
@@ -378,6 +379,12 @@ class World:
                 raise error
 
     # --- judging -----------------------------------------------------------------------------------------------
+
+    def complain(self, problem: str) -> None:
+        """Report the problem, unless one of its kind has been reported."""
+        kind = problem.partition(":")[0]
+        if not self._enough.is_set() and not any(each.startswith(f"{kind}:") for each in self.report.problems):
+            self._complain(problem)
 
     def _complain(self, problem: str) -> None:
         self.note(f"!!! {problem}")

@@ -17,6 +17,7 @@ from nodewright.cli.failure import CommandFailed
 from tests.faults.reading import KEY
 from tests.simulation.combined.judge.record import Host
 from tests.simulation.combined.scenario import MAIN, Spec, declaration, freeze, health, kernel, package
+from tests.simulation.hand import merged
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld as World
@@ -70,11 +71,6 @@ EDITS: dict[str, Callable[[Spec, Host], Spec]] = {
     "on-halt": lambda spec, _: {"health": spec.get("health", health("gpus")) | {"onHalt": "Rollback"}},
 }
 """Merge patches of the spec. Each is an event, and another one that is reverted."""
-
-
-def merged(spec: Spec, patch: Spec) -> Spec:
-    changed = {key: merged(spec.get(key, {}), each) if isinstance(each, dict) else each for key, each in patch.items()}
-    return {key: each for key, each in (spec | changed).items() if each is not None}
 
 
 async def _edit(name: str, world: "World", host: Host, seconds: float, *, reverts: bool) -> None:

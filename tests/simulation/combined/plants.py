@@ -1,7 +1,6 @@
 """Bugs to plant in the engine. Each names a history that shows it, and the kind of problem that must be reported."""
 
 from contextlib import contextmanager
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -25,13 +24,7 @@ from nodewright.engine.writes import confirmations as confirmation_writes
 from nodewright.model import rollback_target
 from nodewright.model.rollback import Rollback
 from nodewright.model.rollback_edits import Difference
-from tests.simulation.planting import Bug, returns, wrapped
-
-
-class Plant(NamedTuple):
-    history: str
-    kind: str
-    bug: Bug
+from tests.simulation.planting import Plant, returns, wrapped
 
 
 def _opens_no_domain(take, self, names):

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 
 from nodewright.cli.failure import CommandFailed
 from tests.faults.reading import KEY
-from tests.simulation.combined.events import Event, merged
+from tests.simulation.combined.events import Event
 from tests.simulation.combined.judge.record import Host
 from tests.simulation.combined.scenario import MAIN, Spec
+from tests.simulation.hand import merged
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld as World

@@ -44,6 +44,7 @@ NEIGHBOURS = {
 class Combined(Scenario):
     """`happenings` run in order. Each waits for its `moment`, if it has one, and then for `at` seconds."""
 
+    world: str = "combined"
     installed: Spec = field(default_factory=dict)
     """The packages of MAIN that the fleet has at the beginning."""
     traits: dict[str, list[str]] = field(default_factory=dict)

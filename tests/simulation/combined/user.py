@@ -9,9 +9,9 @@ from nodewright.cli.failure import CommandFailed
 from tests.simulation.combined import events
 from tests.simulation.combined.judge.reasons import needs_stalled
 from tests.simulation.combined.judge.record import Rollout
-from tests.simulation.combined.kubectl import parse
 from tests.simulation.combined.scenario import MAIN, Spec
-from tests.simulation.hand import TAINT
+from tests.simulation.hand import TAINT, merged
+from tests.simulation.kubectl import parse
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld
@@ -90,9 +90,9 @@ class User:
         if rollout.name != MAIN or rollout.deleting or not rollout.wanted.get("driver"):
             return False
         if self._remedy == "fix" and "fixed version" in text:
-            spec = events.merged(rollout.manifest, events.next_version(rollout.manifest))
+            spec = merged(rollout.manifest, events.next_version(rollout.manifest))
         elif self._remedy == "back" and "apply the earlier manifest" in text and world.scenario.installed:
-            spec = events.merged(rollout.manifest, {"packages": world.scenario.installed})
+            spec = merged(rollout.manifest, {"packages": world.scenario.installed})
             for command in re.findall(r"kubectl patch .*'", explanation["conditions"].get("EarlierVersions", "")):
                 await self._paste(rollout, command)
         else:
@@ -135,7 +135,7 @@ class User:
             events.remove_pdbs(world)
         if "DomainTooLarge" in text:
             world.act("the user turns `together` off")
-            world.set_policy("racks", events.merged(self._record.policies["racks"], {"topology": {"together": False}}))
+            world.set_policy("racks", merged(self._record.policies["racks"], {"topology": {"together": False}}))
 
     async def _paste(self, rollout: Rollout, command: str) -> None:
         try:

@@ -17,7 +17,6 @@ from controller_runtime.testing.controllers import Controllers
 from controller_runtime.testing.kubelets import Kubelets, Timing
 from controller_runtime.testing.virtual_time import EPOCH
 from controller_runtime.testing.workload_pods import owned_pods
-from nodewright.api.crd import all_crds
 from nodewright.api.host import DECLARATION_FILE
 from nodewright.operator.caches.api_resources import CONFIG_MAP, CONTROLLER_REVISION, NODEWRIGHT
 from nodewright.operator.hooks import client as hook_client
@@ -30,18 +29,17 @@ from tests.simulation.combined.events import EVENTS, LONG
 from tests.simulation.combined.judge.calendar import closed
 from tests.simulation.combined.judge.observer import Observer
 from tests.simulation.combined.judge.record import Host, Record, files_of
-from tests.simulation.combined.kubectl import Kubectl
 from tests.simulation.combined.machines import BOOT_SECONDS, Machines, step_seconds
-from tests.simulation.combined.plans import ComparedEngine
 from tests.simulation.combined.predictions import PREDICTIONS
 from tests.simulation.combined.reverts import Reverts
 from tests.simulation.combined.rules import Rules
 from tests.simulation.combined.scenario import BEGIN, MAIN, Combined, Spec, nodewright
 from tests.simulation.combined.user import User
-from tests.simulation.hand import CONFIGMAPS
 from tests.simulation.journal import Write
+from tests.simulation.kubectl import Kubectl
 from tests.simulation.operators import AGENT_IMAGE, NAMESPACE
-from tests.simulation.world import Report, World
+from tests.simulation.plans import ComparedEngine
+from tests.simulation.world import Report, World, crds
 
 TICK = 10.0
 STANDSTILL = 720.0
@@ -63,7 +61,6 @@ _ENVIRONMENT = {
 }
 """The settings that `explain` reads from the operator's Deployment."""
 _TIMING = Timing(step_of=step_seconds, look_seconds=0.0, terminate_seconds=5.0, boot_seconds=BOOT_SECONDS)
-_crds = functools.cache(all_crds)
 
 
 class CombinedWorld(World):
@@ -100,7 +97,7 @@ class CombinedWorld(World):
     def _prepare(self) -> None:
         for name in (NAMESPACE, "work", "kube-system"):
             self.hand.ask("POST", "/api/v1/namespaces", {"metadata": {"name": name}}, "application/json")
-        for crd in _crds():
+        for crd in crds():
             self.server.load(crd)
         env = [{"name": name, "value": value} for name, value in _ENVIRONMENT.items()]
         containers = [{"name": "operator", "image": "operator", "env": env}]
@@ -271,24 +268,14 @@ class CombinedWorld(World):
 
     def set_policy(self, name: str, spec: Spec) -> None:
         self.record.policies[name], self.record.policies_edited_at = spec, self.record.now
-        self._store("MaintenancePolicy", name, spec)
+        self.hand.store("MaintenancePolicy", name, spec)
 
     def set_deployment_policy(self, spec: Spec | None) -> None:
         self.record.deployment_policy, self.record.regrouped_at = spec, self.record.now
         if spec is None:
             self.hand.ask("DELETE", f"/apis/{KEY}/v1alpha1/deploymentpolicies/policy")
         else:
-            self._store("DeploymentPolicy", "policy", spec)
-
-    def _store(self, kind: str, name: str, spec: Spec) -> None:
-        path = f"/apis/{KEY}/v1alpha1/{kind.lower()[:-1]}ies/{name}"
-        if self.hand.ask("PATCH", path, {"spec": spec})["kind"] == "Status":
-            self.server.load({"apiVersion": f"{KEY}/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
-
-    def complain(self, problem: str) -> None:
-        kind = problem.partition(":")[0]
-        if not self._enough.is_set() and not any(each.startswith(f"{kind}:") for each in self.report.problems):
-            self._complain(problem)
+            self.hand.store("DeploymentPolicy", "policy", spec)
 
     # --- what the cluster shows
 
@@ -331,7 +318,7 @@ class CombinedWorld(World):
             self.observer.call("evicted", self.record.hosts[pod.rpartition("-")[2]], pod)
 
     def _config_of(self, cr: str, package: str, version: str) -> dict[str, str]:
-        data = self.hand.ask("GET", f"{CONFIGMAPS}/{cr}-{package}-{version}").get("data") or {}
+        data = self.hand.config_of(cr, package, version)
         return files_of(json.loads(data[DECLARATION_FILE])) if DECLARATION_FILE in data else data
 
     def _stored_packages(self, cr: str, number: int) -> Spec:

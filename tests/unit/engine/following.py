@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from nodewright.api import keys
+from nodewright.model.plan import Plan
 from tests.unit.engine.world import CR_NAME, World
 
 NOOP: dict[str, Any] = {"interrupt": {"type": "noop"}}
@@ -44,3 +45,9 @@ def mounted_keys(job: Mapping[str, Any]) -> tuple[str, list[str]]:
     mounts = pod["initContainers"][0].get("volumeMounts", ())
     names = [v["configMap"]["name"] for v in pod["volumes"] if v["name"] == "configmap"]
     return (names[0] if names else ""), [m["subPath"] for m in mounts if m["name"] == "configmap"]
+
+
+def comparable(plan: Plan) -> tuple[Any, ...]:
+    """All of a plan but its events, which tell what is new since the last pass."""
+    status = plan.status.build() if plan.status is not None else None
+    return (plan.finalizer, plan.configmaps, plan.nodes, plan.job_deletes, plan.configmap_deletes, status, plan.wake_at)

@@ -11,7 +11,7 @@ from nodewright.engine.plan import Engine
 from nodewright.model.objects import Condition, ContainerState, ContainerStatus, ContainerWaiting, OwnerReference
 from nodewright.model.times import rfc3339
 from tests.examples import examples
-from tests.unit.engine.histories import comparable
+from tests.unit.engine.following import comparable
 from tests.unit.engine.machines import RUNNING, ended
 from tests.unit.engine.world import CR_NAME, World, package, replace
 

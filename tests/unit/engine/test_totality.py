@@ -29,7 +29,7 @@ from nodewright.model.objects import (
 from nodewright.model.snapshot import CR, Answer
 from nodewright.model.write_key import job_key
 from tests.examples import examples
-from tests.unit.engine.histories import comparable
+from tests.unit.engine.following import comparable
 from tests.unit.engine.machines import replace
 from tests.unit.engine.world import CR_NAME, SETTINGS, World, package
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from nodewright.engine.plan import Engine
-from tests.unit.engine.histories import comparable
+from tests.unit.engine.following import comparable
 from tests.unit.engine.test_bounded_passes import first_plan, run, started, take_portions
 from tests.unit.engine.test_wide_specs import instructions
 from tests.unit.engine.world import World, package

@@ -17,7 +17,7 @@ from nodewright.model.plan import Plan
 from nodewright.model.reason import Code
 from nodewright.model.snapshot import Answer
 from nodewright.model.write_key import configmap_key, node_key
-from tests.unit.engine.histories import comparable
+from tests.unit.engine.following import comparable
 from tests.unit.engine.test_bounded_passes import LIMIT, first_plan, run, take_portions, world_of
 from tests.unit.engine.world import CR_NAME, World, package
 

@@ -4,7 +4,7 @@ import dataclasses
 import itertools
 import random
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from typing import Any
 
 import msgspec
@@ -19,17 +19,30 @@ _NODE_STATES = (("status", "build", "nodeState"), ("status", "whole", "nodeState
 
 
 class ComparedEngine(Engine):
-    """Compares every field of `Plan`, including those that are added later."""
+    """Compares every field of `Plan`, including those that are added later.
 
-    def __init__(self, settings: PlanSettings, *, complain: Callable[[str], None]) -> None:
+    `check` sees every plan, and `is_due` chooses those that are compared.
+    """
+
+    def __init__(
+        self,
+        settings: PlanSettings,
+        *,
+        complain: Callable[[str], None],
+        check: Callable[[Snapshot, Plan], Iterable[str]] = lambda snapshot, plan: (),
+        is_due: Callable[[Snapshot], bool] | None = None,
+    ) -> None:
         super().__init__(settings)
+        self._check, self._is_due = check, is_due or (lambda _: next(self._count) % EVERY == 0)
         self._fresh, self._complain = lambda: Engine(settings), complain
         self._count = itertools.count(random.randrange(EVERY))
 
     def plan(self, snapshot: Snapshot, now: float) -> Plan:
         try:
             cached = super().plan(snapshot, now)
-            if next(self._count) % EVERY == 0:
+            for problem in self._check(snapshot, cached):
+                self._complain(problem)
+            if self._is_due(snapshot):
                 self._compare(cached, self._fresh().plan(snapshot, now), snapshot.busy.keys())
         except Exception as error:
             self._complain(f"engine {type(error).__name__}: {traceback.format_exc(-2)}")

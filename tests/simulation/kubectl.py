@@ -21,21 +21,20 @@ from nodewright.operator.admission.cluster_reader import ClusterReader
 from nodewright.operator.admission.nodewrights import NodeWrightValidator
 from nodewright.operator.caches.informers import empty_stores
 from nodewright.operator.caches.snapshots import Catalog
-from tests.simulation.combined.events import merged
-from tests.simulation.combined.scenario import Spec
-from tests.simulation.hand import NODEWRIGHTS
+from tests.faults import reading
+from tests.simulation.hand import NODEWRIGHTS, merged
 from tests.simulation.operators import NAMESPACE
 
 if TYPE_CHECKING:
-    from tests.simulation.combined.world import CombinedWorld
+    from tests.simulation.world import World
 
 
 class Kubectl:
-    def __init__(self, world: "CombinedWorld") -> None:
+    def __init__(self, world: "World") -> None:
         self._world = world
         self._client = EmbeddedClient(world.server, user_agent="hand", clock=world.clock)
 
-    async def apply(self, name: str, spec: Spec) -> str:
+    async def apply(self, name: str, spec: dict[str, Any]) -> str:
         """Replace the spec of a NodeWright, unless it is being deleted. Return admission's message if it rejects it."""
         hand, path = self._world.hand, f"{NODEWRIGHTS}/{name}"
         old = hand.ask("GET", path)
@@ -77,7 +76,7 @@ class Kubectl:
             case ["delete", "job", "--namespace" | "-n", namespace, job] if namespace == NAMESPACE:
                 self._world.hand.delete_job(job)
             case ["patch", "nodewright", name, "--type", "merge", "-p", patch]:
-                spec = merged(self._world.record.rollouts[name].manifest, msgspec.json.decode(patch)["spec"])
+                spec = merged(reading.spec(self._world.journal.now.crs[name]), msgspec.json.decode(patch)["spec"])
                 if rejection := await self.apply(name, spec):
                     raise CommandFailed(rejection)
             case ["annotate", "node", node, removal] if removal.endswith("-"):
