@@ -30,12 +30,9 @@ def faults_at_the_end(now: ClusterState, scenario: Scenario, hand: Hand) -> Iter
         if found != data and now.nodes:  # no pod mounts one where there is no node
             yield f"the ConfigMaps of {name} are {found}, not {data}"
     for node in now.nodes.values():
-        for key, value in PLANTED.items():
-            if node.metadata.annotations.get(key) != value:
-                yield f"{node.name}: foreign annotation {key} reads {node.metadata.annotations.get(key)}"
         if node.spec.unschedulable and f"{KEY}/runtimeRequiredCordon" not in node.metadata.annotations:
             yield f"{node.name} is cordoned"
-        yield from _left(node, _AFTER_A_ROLLOUT)
+        yield from _untidy(node, _AFTER_A_ROLLOUT)
 
 
 def _is_of_a_package(configmap: dict[str, Any]) -> bool:
@@ -66,14 +63,17 @@ def _unfinished(node: Node, cr: str, manifest: dict[str, Any]) -> Iterator[str]:
 def left_by_deletion(now: ClusterState, hand: Hand) -> Iterator[str]:
     """What is left of NodeWrights that were deleted (CHG-11)."""
     for node in now.nodes.values():
-        yield from _left(node, _AFTER_A_DELETION)
+        yield from _untidy(node, _AFTER_A_DELETION)
         if conditions := [each.type for each in node.status.conditions if each.type.startswith(f"{KEY}/")]:
             yield f"{node.name} keeps {conditions}"
     if configmaps := [each["metadata"]["name"] for each in hand.ask("GET", CONFIGMAPS).get("items") or ()]:
         yield f"the ConfigMaps {configmaps} are left"
 
 
-def _left(node: Node, allowed: set[str]) -> Iterator[str]:
+def _untidy(node: Node, allowed: set[str]) -> Iterator[str]:
+    for key, value in PLANTED.items():
+        if node.metadata.annotations.get(key) != value:
+            yield f"{node.name}: foreign annotation {key} reads {node.metadata.annotations.get(key)}"
     ours = [key for key in (*node.metadata.annotations, *node.metadata.labels) if key.startswith(f"{KEY}/")]
     left = [key for key in ours if key.removeprefix(f"{KEY}/").partition("_")[0] not in allowed]
     if left := left + [f"the taint {each.key}" for each in node.spec.taints if each.key == KEY]:

@@ -12,7 +12,12 @@ from tests.simulation.claims import Claims
 from tests.simulation.journal import Journal
 
 MERGE: Final = "application/merge-patch+json"
-PLANTED: Final = {"example.com/owner": "somebody else", "nodewright.nvidia.com.example/near": "not ours"}
+PLANTED: Final = {
+    "example.com/owner": "somebody else",
+    "nodewright.nvidia.com.example/near": "not ours",
+    "example.com/nodeState_cr0": "{}",
+}
+"""Annotations of other software, some of which begin or end like the operator's (CHG-11)."""
 COUNTER: Final = "example.com/counter"
 TAINT: Final = "example.com/network"
 NODEWRIGHTS: Final = f"/apis/{KEY}/v1alpha1/nodewrights"
