@@ -5,7 +5,6 @@ the status. Each reconcile recomputes the batch, so a crash between two writes l
 `decisions` calls `begin` and `finish` once per compartment. See ROL-5 and ROL-10 to ROL-14.
 """
 
-import heapq
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
@@ -16,7 +15,8 @@ import msgspec
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.batch_result import evaluated, size_of
 from nodewright.engine.rollout.batch_size import BatchState
-from nodewright.engine.rollout.cohorts import PREFERENCE, Cohort
+from nodewright.engine.rollout.candidates import in_starting_order, named, waiting
+from nodewright.engine.rollout.cohorts import Cohort
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
@@ -232,7 +232,9 @@ class Batch(Slots):
         members, turns = self.members, self._turns
         closed = self.shut or self._full() or self._used_up()
         waits = _LATER if closed is None else Decision(Role.WAITING, None, closed)
-        self._decide(members.candidates, self._with_denied(waits), out_of_turn=Role.WAITING)
+        shared, own = waiting(members.candidates, (each for each in self.denied if each[1] is not _LATER.reason), waits)
+        self.decisions |= own
+        self._decide(members.candidates, shared, out_of_turn=Role.WAITING)
         self.decisions |= self.picks
         for node in members.resuming:
             if node.name in self.refused:
@@ -294,49 +296,19 @@ class Batch(Slots):
         """
         return self._gate is None and not self.state.should_stop and self.slots + self.down < self.largest_domain
 
-    def _with_denied(self, waits: Decision) -> Decision:
-        """Store a `Decision` for each candidate in `denied`, and return the decision for all remaining candidates.
-
-        `waits` is the decision for a candidate that has no reason of its own to wait. To save work, the most frequent
-        decision is the one that is returned, instead of being stored for each node.
-        """
-        groups: dict[Reason, list[Sequence[NodeFacts]]] = {}
-        for nodes, reason in self.denied:
-            if reason is not _LATER.reason:
-                groups.setdefault(reason, []).append(nodes)
-        if not groups:
-            return waits
-        decided = {Decision(Role.WAITING, None, each): set[NodeFacts]().union(*groups[each]) for each in groups}
-        others = set[NodeFacts]().union(*(each.ranked for each in self.members.candidates))
-        decided.setdefault(waits, set()).update(others.difference(*decided.values()))
-        most = max(decided, key=lambda each: len(decided[each]))
-        self.decisions |= {node.name: each for each, nodes in decided.items() if each != most for node in nodes}
-        return most
-
     def _admitted(self, candidates: Sequence[Cohort], last: Collection[str]) -> Iterator[NodeFacts]:
         """Yield candidates until the budget is used up, then those that are out of service or new.
 
         Nodes of these two kinds may start even when the budget is used up (SAF-3, SAF-3a).
         """
-        yield from takewhile(lambda _: self._used_up() is None, self._due(candidates, last))
+        yield from takewhile(
+            lambda _: self._used_up() is None, in_starting_order(candidates, held=self._turns, last=last)
+        )
         yield from self.among(candidates, self._common.new | self.out_of_service.keys())
 
     def among(self, cohorts: Sequence[Cohort], names: AbstractSet[str]) -> list[NodeFacts]:
         """Return the nodes of `cohorts` that are in `names` and that nothing blocks, in starting order."""
-        found = (each.nodes[name] for each in cohorts for name in each.nodes.keys() & names if name not in self._turns)
-        return sorted(found, key=PREFERENCE)
-
-    def _due(self, candidates: Sequence[Cohort], last: Collection[str]) -> Iterator[NodeFacts]:
-        """Lazily yield the candidates that nothing blocks, in starting order. Nodes named in `last` come last."""
-        late: list[NodeFacts] = []
-        for node in heapq.merge(*(each.ranked for each in candidates), key=PREFERENCE):
-            if node.name in self._turns:
-                continue
-            if node.name in last:
-                late.append(node)
-            else:
-                yield node
-        yield from late
+        return named(cohorts, names, held=self._turns)
 
     def _has_picked_enough(self) -> bool:
         """Whether this reconcile has already selected `most_picks` nodes.
