@@ -148,9 +148,9 @@ def _with_outcome(result: PassResult, record: Record, revisions: Sequence[Revisi
         return replace(record, outcome=Outcome.HALTED if record.halted else Outcome.IN_PROGRESS, ended="")
     # Earlier releases kept no history on the nodes.
     is_adopted = record.turn == 1
-    ran = any(
-        node.complete and ((is_adopted and node.entries) or has_run(result, node)) for node in result.facts.values()
-    )
+    digests = {result.scope.digest, *(each.digest for each in revisions if _is_part_of(result, each))}
+    complete = (node for node in result.facts.values() if node.complete)
+    ran = any((is_adopted and node.entries) or last_run(result, node) in digests for node in complete)
     ended = record.ended if record.outcome is Outcome.COMPLETE else now
     good = record.good or ran or (record.outcome is not Outcome.COMPLETE and _only_removes(result, revisions))
     completed = record.completed or any(node.complete for node in result.facts.values())
@@ -160,7 +160,12 @@ def _with_outcome(result: PassResult, record: Record, revisions: Sequence[Revisi
 def _only_removes(result: PassResult, revisions: Sequence[Revision]) -> bool:
     """Whether every package has run as part of the last good revision. A rollback must not bring the others back."""
     good = last_good(list(revisions), other_than=result.scope.digest)
-    return good is not None and packages_of(result.scope.written).items() <= good.packages().items()
+    return good is not None and _is_part_of(result, good)
+
+
+def _is_part_of(result: PassResult, revision: Revision) -> bool:
+    """Whether the revision has every package of the spec, unchanged."""
+    return not revision.problem and packages_of(result.scope.written).items() <= revision.packages().items()
 
 
 def _with(record: Record, event: Occurrence) -> Record:

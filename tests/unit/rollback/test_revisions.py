@@ -9,8 +9,9 @@ from nodewright.api.nodewright import parse_nodewright_spec
 from nodewright.manifests.reader import read_manifests
 from nodewright.model.revisions import packages_of
 from tests.unit.engine.cluster import CR_NAME, package
+from tests.unit.engine.following import until
 from tests.unit.engine.health_world import DRAINS
-from tests.unit.rollback.fleets import installed
+from tests.unit.rollback.fleets import Fleet, installed
 
 SAMPLES = Path(__file__).parents[3] / "deploy/samples"
 
@@ -86,3 +87,22 @@ def test_a_rollback_brings_no_package_back_that_an_earlier_edit_removed():
     world.halt("3.0.0")
     world.rollback()
     assert (world.good(), set(world.ran()), world.statuses()["b"]) == ([1, 2, 3], {"a"}, "complete")
+
+
+@pytest.mark.parametrize("has_earlier", [True, False], ids=["after a good one", "first"])
+def test_what_is_left_after_removing_a_failed_package_is_good(has_earlier):
+    """RBK-1, RBK-3: the whole fleet runs it, although no stage ran after the edit."""
+    world, driver = installed(names="ab") if has_earlier else Fleet("a", "b"), package("2.0.0")
+    world.cr(packages={"driver": driver, "bad": package()})
+    until(world, "a:bad-1.0.0:apply")
+    world.fail(next(name for name, job in world.jobs.items() if world.describe(job) == "a:bad-1.0.0:apply"))
+    world.run()
+    world.started.clear()
+    world.cr(packages={"driver": driver})
+    world.run()
+    assert (world.stages(), set(world.statuses().values())) == ([], {"complete"})
+    assert world.good() == ([1, 3] if has_earlier else [2])
+    world.plain("3.0.0")
+    world.run()
+    world.rollback()
+    assert {each.split(":")[1] for each in world.stages()} == {"driver-2.0.0"}
