@@ -96,10 +96,14 @@ def _seen_by(node: Node, crs: Sequence[Known], *, only: str | None) -> list[OnNo
 def _add_status(table: Table, on: OnNode, cr: str) -> None:
     node = on.node
     runtime_cordon = keys.RUNTIME_REQUIRED_CORDON in node.metadata.annotations
-    stages = ",".join(f"{e.name}:{e.stage.value}:{e.state.value}" for e in on.entries)
+    stages = ",".join(f"{e.name}:{e.stage.value}:{e.state.value}{_if_removed(on, e)}" for e in on.entries)
     row = (node.name, cr, on.status if cr else None, on.progress if on.spec else None)
     more = (is_ignored(node), ",".join(cordoned_by(node)), stages)
     table.add((*row, node.spec.unschedulable, runtime_cordon, *more), _item(on), f"node/{node.name}")
+
+
+def _if_removed(on: OnNode, entry: Entry) -> str:
+    return "(removed)" if on.spec is not None and entry.name not in on.spec.packages else ""
 
 
 def _item(on: OnNode, **more: Any) -> Mapping[str, Any]:

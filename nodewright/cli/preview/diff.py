@@ -10,6 +10,7 @@ from itertools import groupby
 from typing import Any, Final
 
 from nodewright.api import keys
+from nodewright.api.status import Status
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.explain.explain import held_configurations
@@ -44,6 +45,8 @@ class Difference:
     changes: list[FieldChange] = field(default_factory=list)
     """The fields that change in the NodeWright and in its DeploymentPolicy."""
     rollback: str = ""
+    released: list[str] = field(default_factory=list)
+    """The failed, cordoned nodes that no longer count as failed, although no stage runs on them."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -53,7 +56,8 @@ class Difference:
         ]
         changes = [change.to_fields() for change in self.changes]
         rollback = {"rollback": self.rollback} if self.rollback else {}
-        return {"nodewright": self.name, "steps": steps, "held": self.held, "changes": changes, **rollback}
+        more = rollback | ({"released": self.released} if self.released else {})
+        return {"nodewright": self.name, "steps": steps, "held": self.held, "changes": changes, **more}
 
 
 async def show(session: Session, files: Sequence[str]) -> int:
@@ -96,7 +100,18 @@ def difference(sight: Sight, document: Document) -> Difference:
     left_alone = {name: why for name, outcome in plan.outcomes.items() if (why := _left_alone(outcome)) is not None}
     worked_on = {name: outcome for name, outcome in plan.outcomes.items() if name not in left_alone}
     held = [*held_configurations(plan), *_told(left_alone)]
-    return Difference(document.name, steps_in_effect(cr, worked_on), held, rollback=effect_on_rollback(before, cr))
+    steps = steps_in_effect(cr, worked_on)
+    idle = worked_on.keys() - {name for nodes in steps.values() for name in nodes}
+    released = sorted(name for name in idle if _is_released(cr.name, worked_on[name]))
+    return Difference(document.name, steps, held, rollback=effect_on_rollback(before, cr), released=released)
+
+
+def _is_released(cr: str, outcome: NodeOutcome) -> bool:
+    shown = outcome.plan.node.metadata.annotations
+    has_failed = shown.get(keys.status_key(cr)) == Status.ERRORING and keys.cordon_key(cr) in shown
+    # The outcome keeps the stored status until a completion is written.
+    written = outcome.plan.patch.annotations if outcome.plan.patch is not None else {}
+    return has_failed and written.get(keys.status_key(cr), outcome.status) in (Status.COMPLETE, Status.IN_PROGRESS)
 
 
 def _left_alone(outcome: NodeOutcome) -> str | None:
@@ -128,5 +143,7 @@ def _print(session: Session, found: Difference) -> None:
         table.add((step.package, step.before, step.after, stages, len(nodes), named), {}, "")
     if found.steps:
         session.printer.table(table, empty="")
+    if found.released:
+        line(f"failed, and can return to service without a repair: {shortened(found.released, SHOWN)}")
     for text in found.held:
         line(f"held: {text}")

@@ -173,6 +173,7 @@ def _print(printer: Printer, found: _Preview) -> None:
     most = None if printer.flags.output is Output.WIDE else _SHOWN
     inspected = len(set(chain(*found.groups.values())))
     more = "; use --all for every node" if 0 < inspected < found.selected - len(found.skipped) else ""
+    more = more if found.selected else "; no node matches spec.nodeSelectors"
     printer.line(f"{found.scope.name}: inspected {inspected} of {counted(found.selected, 'node')}{more}")
     for (package, report), nodes in found.groups.items():
         printer.line(f"  {package} on {counted(len(nodes), 'node')} ({shortened(nodes, most)}): {report.result}")

@@ -98,6 +98,20 @@ def test_it_reads_well_and_writes_nothing(fleet: World) -> None:
     assert fleet.writes == []
 
 
+@pytest.mark.parametrize("is_removed", [True, False])
+def test_it_names_the_failed_node_that_the_removal_of_a_package_releases(world: World, is_removed) -> None:
+    """CLI-11a"""
+    tuning = {"tuning": {"version": "1.0.0", "image": IMAGE}}
+    bad = {"bad": {"version": "1.0.0", "image": IMAGE, "interrupt": {"type": "reboot"}}}
+    world.cr(packages=tuning | bad)
+    state = state_text(entry(run="r"), entry(name="bad", stage="apply", state="erroring", run="s"))
+    world.node("gpu-0", nodeState_demo=state, status_demo="erroring", cordon_demo="true")
+    world.patch("/api/v1/nodes/gpu-0", {"spec": {"unschedulable": True}})
+    text = manifest(**tuning, **({} if is_removed else bad))
+    assert ("without a repair: gpu-0" in world.run("diff -f -", stdin=text).out) == is_removed
+    assert world.run("diff -f - -o json", stdin=text).json[0].get("released") == (["gpu-0"] if is_removed else None)
+
+
 def test_nodes_that_are_left_alone_run_nothing(fleet: World) -> None:
     """CLI-11a, ROL-2, LIF-4: as `plan` has it"""
     fleet.node("gpu-3", labels={"nodewright.nvidia.com/ignore": "true"})

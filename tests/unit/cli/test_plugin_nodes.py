@@ -50,6 +50,14 @@ def test_status_tells_cordons_apart(demo: World) -> None:
     assert (item["cordoned"], item["runtimeRequiredCordon"], item["cordonedBy"]) == (True, True, ["demo"])
 
 
+def test_status_marks_the_entry_of_a_package_that_left_the_spec(demo: World) -> None:
+    """CLI-5: it would otherwise contradict `complete`."""
+    state = state_text(entry(), entry(name="bad", stage="apply", state="erroring"))
+    demo.node("gpu-3", nodeState_demo=state, status_demo="complete")
+    stages = demo.run("node status gpu-3 -o wide").rows[0][-1].strip().split(",")
+    assert sorted(stages) == ["bad:apply:erroring(removed)", "tuning:config:complete"]
+
+
 def test_nodes_are_meant_by_name_or_by_a_pattern_for_the_whole_name(demo: World) -> None:
     """CLI-5"""
     assert demo.run("node status gpu-[01] -o name").out == "node/gpu-0\nnode/gpu-1\n"
