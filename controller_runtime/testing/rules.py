@@ -164,7 +164,8 @@ class Rule:
             return _fits(self.container, step.container)
         if kind is Kind.SUCCEED:
             return True
-        return step.first if kind in FIRST_CONTAINER_KINDS else step.work
+        # A pull Job does no work of a stage, so other outcomes reach it only through a rule that names it.
+        return step.first if kind in FIRST_CONTAINER_KINDS or self.stage == "pull" else step.work
 
     def _drawn(self, step: Step) -> bool:
         if self.probability >= 1.0:

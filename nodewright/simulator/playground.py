@@ -8,6 +8,7 @@ rollout, and exits with 0 on completion. It exits with 1 if the rollout takes to
 import argparse
 import contextlib
 import json
+import os
 import shlex
 import signal
 import sys
@@ -66,6 +67,7 @@ def _run(options: argparse.Namespace, console: Console, stack: contextlib.ExitSt
     operator_kubeconfig = install(cluster)
     processes = stack.enter_context(Processes())
     running, environment = ["operator"], {"LOG_FORMAT": "console"}
+    environment |= {name: os.environ[name] for name in ("METRICS_PORT", "PROBE_PORT") if name in os.environ}
     if options.nodes:
         console.print(f"Starting {counted(options.nodes, 'simulated node')} and the operator …")
         nodes = [str(cluster.admin_kubeconfig), f"--nodes={options.nodes}", f"--step-seconds={options.step_seconds}"]

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import urllib.request
 from pathlib import Path
 from typing import Final
 
@@ -43,17 +44,24 @@ def test_the_tutorial_works_as_written(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 @pytest.mark.slow
-def test_the_hosts_take_the_rules_of_simulate_and_a_list_can_be_applied(tmp_path: Path) -> None:
+def test_the_hosts_take_the_rules_of_simulate_and_a_list_can_be_applied(tmp_path, monkeypatch, unused_tcp_port) -> None:
     """CLI-19a, INS-10, HLT-12"""
     document = manifest(os={"host": {"sysctls": {"vm.swappiness": 1}}})
     name, checks = document["metadata"]["name"], [{"name": "gpus", "allocatable": "nvidia.com/gpu"}]
     document["spec"] |= {"health": {"checks": checks, "stableFor": "1s", "timeout": "4s"}}
     (tmp_path / "list.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [document]}))
+    nowhere = document | {"spec": document["spec"] | {"nodeSelectors": {"matchLabels": {"pool": "none"}}}}
+    (tmp_path / "nowhere.json").write_text(json.dumps(nowhere))
+    monkeypatch.setenv("METRICS_PORT", f"127.0.0.1:{unused_tcp_port}")
+    monkeypatch.setenv("METRICS_SECURE", "false")
     rules = "--fail node=node-0000:already_right --fail node=node-0001:lose_gpus=1"
     with playground(f".venv/bin/nodewright playground --nodes 2 {rules}", tmp_path) as terminal:
+        assert "no node matches spec.nodeSelectors" in terminal("kubectl nodewright diff -f nowhere.json --hosts")
         preview = terminal("kubectl nodewright diff -f list.json --hosts")
         assert "(node-0000): same" in preview
         assert "(node-0001): differs sysctls[vm.swappiness]: the original -> 1" in preview
         terminal(f"kubectl apply -f list.json\nkubectl wait nodewright/{name} --for=condition=Stalled --timeout=3m")
         assert re.search(r"node-0001 erroring HealthCheckFailed .*\b7\b", terminal(f"nodewright explain {name}"))
         assert "(node-0000, node-0001): same" in terminal("kubectl nodewright diff -f list.json --hosts")
+        with urllib.request.urlopen(f"http://127.0.0.1:{unused_tcp_port}/metrics", timeout=30) as metrics:
+            assert b"nodewright_" in metrics.read()

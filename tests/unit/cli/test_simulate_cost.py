@@ -100,6 +100,14 @@ def test_a_wrong_image_cordons_no_node(simulate):
     assert [each.code for each in cr.unfinished] == ["ImagePullFailed"] * 3
 
 
+@pytest.mark.parametrize(("rule", "why"), [("stage=pull:hang", "took over"), ("stage=pull:fail=1", "exit code 1")])
+def test_a_rule_that_names_the_pull_applies_to_it(simulate, rule, why):
+    """WRK-2"""
+    (cr,) = simulate(kernel(1, prePullImages=True), 1, rules=[rule]).outcome.crs
+    assert ([each.code for each in cr.unfinished], cr.stages) == (["ImagePullFailed"], ())
+    assert why in str(cr.unfinished)
+
+
 def test_text_page_and_json_have_the_figures(simulate):
     """WRK-10"""
     played = simulate(kernel(1), 1, "apply=10m")
