@@ -66,6 +66,7 @@ class Turns:
         self._true = Since()
         self._jobs: dict[tuple[str, str], dict[str, Job]] = {}
         self._claimed_at: dict[tuple[str, str], float] = {}
+        self._cordoned_at: dict[tuple[str, str], float] = {}
 
     def see(self, moment: Moment, cluster: ClusterState) -> None:
         """See `Claim`."""
@@ -73,6 +74,8 @@ class Turns:
         if moment.kind == "Node":
             picks = ((cr, pick(node, cr)) for node in (moment.old, moment.new) if node is not None for cr in self._crs)
             self._claimed_at |= {(cr, moment.name): moment.time for cr, found in picks if found and "claim" in found}
+            before = moment.old.metadata.annotations if moment.old is not None else {}
+            self._cordoned_at |= {(cr, moment.name): moment.time for cr in self._crs if f"{KEY}/cordon_{cr}" in before}
             self._look(moment.name, moment, cluster)
         elif moment.kind == "NodeWright" and not _only_status_changed(moment):
             self._orders(moment)
@@ -124,7 +127,8 @@ class Turns:
         shown = cluster.nodes[node].metadata.annotations if node in cluster.nodes else {}
         # A cordoned node finishes while its predecessor is held (GUA-6).
         held = [one for one in self._crs if "yields" in shown.get(f"{KEY}/wait_{one}", "")]
-        ahead = [one for one in self._crs if one not in held or f"{KEY}/cordon_{cr}" not in shown]
+        had_cordon = now - self._cordoned_at.get((cr, node), -1e9) < UNDER_WAY_SECONDS
+        ahead = [one for one in self._crs if one not in held or not (had_cordon or f"{KEY}/cordon_{cr}" in shown)]
         why += [f"after {one}" for one in ahead if self._true.long(("turn", cr, one, node), now)]
         has_claim = node in cluster.nodes and "claim" in (pick(cluster.nodes[node], cr) or ())
         is_claimed = has_claim or now - self._claimed_at.get((cr, node), -1e9) < UNDER_WAY_SECONDS
