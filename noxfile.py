@@ -89,7 +89,7 @@ def test(session: nox.Session) -> None:
 @nox.session(name="test-all")
 def test_all(session: nox.Session) -> None:
     """`make test-all`: every suite."""
-    _python(session, "tests.tiers", "test-all")
+    _python(session, "tests.tiers", "test-all", NODEWRIGHT_PROGRAMS=ready_made.NEWEST)
 
 
 # --- the suites of `make test`
