@@ -97,6 +97,10 @@ def _sign(node: Node, view: JobView) -> tuple[float, str, str] | None:
     if pod.status.start_time is None:
         since = seconds(pod.metadata.creation_timestamp)
         return since, f"the kubelet of {node.name} has not acknowledged pod {name}: {_of_node(node)}", stage
+    if view.claim.confirms and not is_ready(node):  # such a Job has no deadline that would report it
+        changes = (each.last_transition_time for each in node.status.conditions if each.type == "Ready")
+        since = max(map(seconds, (pod.metadata.creation_timestamp, *changes)))
+        return since, f"pod {name} on {node.name} does not end: {_of_node(node)}", stage
     return None
 
 

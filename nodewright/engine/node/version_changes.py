@@ -85,6 +85,10 @@ def _follow(
             result[wanted] = _next_version(scope, name, package, installed)
     elif current.state is State.UNKNOWN or any(e.begun and _ran_since(e, current, scope.generation) for e in remaining):
         result[wanted] = msgspec.structs.replace(_due(scope, name, package, Stage.APPLY), other=current.other)
+    # The host would still revert a change that was passed on to an entry which is dropped here (RVT-3).
+    change = next((e.unconfirmed for e in others if e.key in idle and e.unconfirmed), "")
+    if change and wanted in result:
+        result[wanted] = msgspec.structs.replace(result[wanted], unconfirmed=result[wanted].unconfirmed or change)
     return result
 
 

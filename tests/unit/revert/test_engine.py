@@ -10,7 +10,8 @@ from nodewright.agent.revert_contract import REVERTED
 from nodewright.api import keys
 from nodewright.cli.actions.rerun_entries import from_beginning
 from nodewright.engine.node import confirmations
-from tests.unit.engine.machines import ended
+from nodewright.model.objects import Condition
+from tests.unit.engine.machines import ended, replace
 from tests.unit.engine.world import SETTINGS, World
 
 CONFIRM, INTERRUPT = "n1:os-1.0.0:confirm", "n1:os-1.0.0:interrupt"
@@ -218,3 +219,30 @@ def test_a_reset_during_a_pause_keeps_a_good_change_from_being_reverted():
     world.boot("n1", "second")
     world.run()
     assert (world.state("n1")["os|1.0.0"].unconfirmed, world.modes) == (before.unconfirmed, ["hold"])
+
+
+@pytest.mark.parametrize("last", ["1.0.0", "0.9.0", "3.0.0"])
+def test_a_change_stays_followed_when_a_version_that_never_began_is_withdrawn(last):
+    """RVT-3: the host would otherwise revert a good change, and restart while the node serves."""
+    world = Modes(RESTARTS, INTERRUPT)
+    change = world.state("n1")["os|1.0.0"].unconfirmed
+    world.order(pause="true")
+    for version in ("2.0.0", last):
+        world.cr(packages={"os": RESTARTS | {"version": version}})
+        world.order(pause="true")
+        world.run()
+        assert [each.unconfirmed for each in world.state("n1").values() if each.unconfirmed] == [change]
+
+
+def test_a_node_that_dies_during_its_confirmation_stalls_the_rollout():
+    """JOB-15b, GUA-7: that Job has no deadline."""
+    world = Modes(PACKAGE, CONFIRM)
+    node = world.nodes["n1"]
+    silent = Condition("Ready", "Unknown", last_transition_time=world.stamp())
+    conditions = tuple(silent if each.type == "Ready" else each for each in node.status.conditions)
+    status = replace(node.status, conditions=conditions)
+    world.nodes["n1"] = replace(node, status=status, metadata=world.moved(node.metadata))
+    world.now += 3700
+    world.run()
+    stalled = next(each for each in world.crs["tuning"].published["conditions"] if each["type"] == "Stalled")
+    assert (stalled["status"], stalled["reason"]) == ("True", "NodesUnresponsive")
