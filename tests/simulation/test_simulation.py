@@ -92,6 +92,11 @@ def test_the_seeds_that_found_a_bug_stay_sound():
     assert_sound("7124", "7252", "7262", "7265", "7391", "7482", "--tell")
 
 
+def test_a_change_that_loses_its_pick_around_its_reboot_still_ends_as_a_whole_canary():
+    """RVT-3, GUA-4, GUA-5, INS-7."""
+    assert_sound("protected/rebooting/forced-sync", "protected/post-interrupt/revert-selector", "--tell")
+
+
 @pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
 def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
     """SAF-5, JOB-10."""

@@ -223,7 +223,10 @@ def _released(entry: Entry) -> Entry:
         entry.stage is Stage.INTERRUPT and entry.state is not State.COMPLETE
     ):
         pending = entry.interrupt_pending or not entry.config_keys
-        return replace(entry, stage=Stage.CONFIG, state=State.IN_PROGRESS, run="", interrupt_pending=pending)
+        # If the interrupt had begun, the host keeps the change, and an inspection would skip `post-interrupt` (INS-7).
+        needed = True if entry.stage is Stage.INTERRUPT else entry.interrupt_needed
+        again = replace(entry, stage=Stage.CONFIG, state=State.IN_PROGRESS, run="")
+        return replace(again, interrupt_pending=pending, interrupt_needed=needed)
     return entry
 
 

@@ -18,6 +18,7 @@ from nodewright.engine.rollout.out_of_service import blocks_until
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.starts import Starts
 from nodewright.model.health import Phase
+from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.pick import Pick, is_unfinished
 from nodewright.model.times import rfc3339
 
@@ -42,6 +43,7 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
     if scope.inspects and started:
         # A node that was interrupted for an earlier change is no canary for an edit that needs no interrupt.
         had = bool(before.interrupted) and facts.node.spec.unschedulable
+        had |= any(_follows_its_interrupt(each) for each in facts.before.values() if each.name in started)
         pick = replace(pick, interrupted=disrupts or pick.disrupted or had)
     elif scope.inspects and pick.interrupted is None and facts.awaits_health and not _has_begun(facts):
         pick = replace(pick, interrupted=False)  # its work was withdrawn after the cordon, so it had no interrupt
@@ -50,6 +52,12 @@ def with_record(context: Context, facts: NodeFacts, decision: Decision, starts: 
     if pick.reboot is not None and pick.reboot.orphaned:
         wakes.append(reboot_requests.ends_at(pick.reboot, facts.node, scope.settings))
     return decision if pick == before else replace(decision, pick=pick)
+
+
+def _follows_its_interrupt(entry: Entry) -> bool:
+    """Whether the change has had its interrupt, perhaps under a pick that a deselection or a deletion removed."""
+    is_after = entry.at(Stage.INTERRUPT, State.COMPLETE) or entry.at(Stage.POST_INTERRUPT, State.IN_PROGRESS)
+    return is_after and bool(entry.run) and not entry.rerun_id
 
 
 def _has_begun(facts: NodeFacts) -> bool:
