@@ -53,6 +53,7 @@ class SkippedInterrupts(Check):
             return  # it had this revision with its interrupt, before an edit that was reverted
         needy = [each for each in record.nodes() if "file" in each.seen_drift and each.serves and each.workable]
         needy = [each for each in needy if rollout.selects(each) and record.known(each.seen_at)]
+        needy = [each for each in needy if "file" in each.drift or rollout.missing(each)]  # the edit may be reverted
         is_whole = not (record.deployment_policy or {}).get("compartments")
         if needy and is_whole and rollout.wanted.get("driver") and record.known(record.acted_at):
             yield f"INS-7 canary: an approval is asked for, and no node has had the interrupt that {names(needy)} need"
