@@ -69,6 +69,7 @@ def write(machine: Machine, target: str, entry: Entry) -> None:
     machine.before_write(target)
     path = _path(machine, target)
     if not entry.fingerprint:
+        durable.remove(durable.temporary_name(path))  # a killed write leaves it
         durable.remove(path)
         return
     created = [str(each) for each in PurePosixPath(target).parents if not machine.path(str(each)).is_dir()]

@@ -139,8 +139,10 @@ class Field(Key):
                 f'grep -qsiE "^[^#]*{self.names[0]}.?: *.?static" {self.target}; [ $$? = $$found ] || rm -f {state}'
             )
             content = f"{HEADER}[Service]\nExecStartPre=-/bin/sh -c '{step}'\n".encode()
-            if machine.text(path).encode() != content * is_declared:
-                entries.write(machine, path, Entry(content, mode=0o644) if is_declared else Entry())
+            if not is_declared:  # also if it is absent: a killed write leaves a temporary file and directories
+                entries.write(machine, path, Entry())
+            elif machine.text(path).encode() != content:
+                entries.write(machine, path, Entry(content, mode=0o644))
 
     def _drop_states(self, machine: Machine) -> None:
         for name, fields in _STATES.items():
