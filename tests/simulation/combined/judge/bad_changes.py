@@ -25,6 +25,7 @@ class BadChanges(Check):
         if start.joins and host not in rollout.failed and (failed := self._halted(rollout)):
             yield f"GUA-3 halt: {start} after {failed} failed"
         is_untouched = host.changes[rollout.name].begun_at is None and not host.rerun and "file" not in host.drift
+        is_untouched &= "reboot" not in host.ailments  # a missed reboot is requested again (GUA-4)
         is_needless = start.disrupts and is_untouched and not rollout.missing(host) and not self._is_spreading(rollout)
         if is_needless and not self.record.excuses("left-mid-stage", host.left_mid_stage):
             yield f"GUA-3 needless: {start}, which already has what the manifest asks for"
