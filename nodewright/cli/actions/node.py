@@ -72,7 +72,7 @@ async def show_status(session: Session, wanted: Sequence[str], name: str | None,
     for node in nodes:
         seen = _seen_by(node, crs, only=name)
         for on in seen:
-            _add_status(table, on, on.cr)
+            _add_status(table, on, on.cr, is_deleted=on.spec is None)
         if wanted and not seen:
             _add_status(table, OnNode(node, name or "", None), name or "")
     absent = f'no node has the labels "{selector}"; "kubectl get nodes --show-labels" lists them'
@@ -93,13 +93,15 @@ def _seen_by(node: Node, crs: Sequence[Known], *, only: str | None) -> list[OnNo
     return [found[name] for name in sorted(found)]
 
 
-def _add_status(table: Table, on: OnNode, cr: str) -> None:
+def _add_status(table: Table, on: OnNode, cr: str, *, is_deleted: bool = False) -> None:
     node = on.node
     runtime_cordon = keys.RUNTIME_REQUIRED_CORDON in node.metadata.annotations
     stages = ",".join(f"{e.name}:{e.stage.value}:{e.state.value}{_if_removed(on, e)}" for e in on.entries)
-    row = (node.name, cr, on.status if cr else None, on.progress if on.spec else None)
+    status = "deleted" if is_deleted else on.status
+    row = (node.name, cr, status if cr else None, on.progress if on.spec else None)
     more = (is_ignored(node), ",".join(cordoned_by(node)), stages)
-    table.add((*row, node.spec.unschedulable, runtime_cordon, *more), _item(on), f"node/{node.name}")
+    item = _item(on, nodewrightDeleted=is_deleted)
+    table.add((*row, node.spec.unschedulable, runtime_cordon, *more), item, f"node/{node.name}")
 
 
 def _if_removed(on: OnNode, entry: Entry) -> str:

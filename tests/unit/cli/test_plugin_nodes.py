@@ -58,6 +58,20 @@ def test_status_marks_the_entry_of_a_package_that_left_the_spec(demo: World) -> 
     assert sorted(stages) == ["bad:apply:erroring(removed)", "tuning:config:complete"]
 
 
+@pytest.mark.parametrize("left", [{}, {"status_old": "in_progress"}], ids=["cleaned up", "finalizer removed by hand"])
+def test_status_says_that_the_nodewright_of_remaining_state_is_deleted(demo: World, left: dict[str, Any]) -> None:
+    """CLI-5, CHG-11: nothing will ever write a status for it."""
+    demo.node("gpu-3", nodeState_demo=DONE, status_demo="complete", nodeState_old=DONE, **left)
+    rows = [[cell.strip() for cell in row[1:3]] for row in demo.run("node status gpu-3").rows]
+    assert rows == [["demo", "complete"], ["old", "deleted"]]
+    items = demo.run("node status gpu-3 cpu-0 -o json").json
+    assert {item["nodewright"]: item["nodewrightDeleted"] for item in items} == {
+        "demo": False,
+        "old": True,
+        None: False,
+    }
+
+
 def test_nodes_are_meant_by_name_or_by_a_pattern_for_the_whole_name(demo: World) -> None:
     """CLI-5"""
     assert demo.run("node status gpu-[01] -o name").out == "node/gpu-0\nnode/gpu-1\n"
