@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.simulation.catalogue import played, scenario_of
 from tests.simulation.combined.events import EVENTS
 from tests.simulation.combined.generator import draw
+from tests.simulation.combined.judge.budget import Budget
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.plans import is_in_flight
 
@@ -55,3 +57,10 @@ def test_a_cached_plan_may_differ_only_on_a_node_whose_write_is_in_flight(node, 
         assert is_in_flight(*difference, {"written"}) == is_excused
     assert not is_in_flight(states, {"written": 1, "idle": 1}, {"idle": 2}, {"written"})
     assert not is_in_flight(("status", "build", "nodeStatus", "written"), "waiting", "complete", {"written"})
+
+
+def test_a_check_that_crashes_fails_the_history(monkeypatch):
+    """GUA-1: a check runs inside the operator's request, which must not hide that nothing was checked."""
+    monkeypatch.setattr(Budget, "started", lambda *_: 1 / 0)
+    (report,) = played([scenario_of("case/racks-one-at-a-time")])
+    assert [each for each in report.problems if each.startswith("crash:") and "ZeroDivisionError" in each]

@@ -8,6 +8,7 @@ and `shrink`.
 import asyncio
 import contextlib
 import random
+import traceback
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
@@ -123,19 +124,19 @@ class World:
         self.agents: dict[str, Process] = {}
         self._jobs: list[asyncio.Task[None]] = []
         self._notes: list[tuple[float, int, str]] = []
-        self.faults = Faults(self._is_dead, self._judge, self.loop.time)
+        self.faults = Faults(self._is_dead, self._reporting(self._judge), self.loop.time)
         self.server = ApiServer(
             clock=self.clock, rng=random.Random(scenario.seed), managed_fields=False,
             before=self.faults.before, after=self.faults.after,
         )  # fmt: skip
-        self.journal = Journal(self.server, self.loop.time, self._see)
+        self.journal = Journal(self.server, self.loop.time, self._reporting(self._see))
         self.claims = Claims(list(scenario.crs))
         self.drains = Drains(scenario, self.claims, self.journal)
         self.claims.also("drain", self.drains)
         self.hosts = hosts or Hosts(scenario)
         self.completions = CompleteIsTrue(list(scenario.crs), self.hosts)
         self.claims.also("host", self.completions)
-        self.faults.answered = self._answered
+        self.faults.answered = self._reporting(self._answered)
         self.faults.rejected = self.claims.was_rejected
         self.storm = Storm()
         self.hand = Hand(self.server, self.journal, self.claims)
@@ -391,6 +392,17 @@ class World:
         self.report.problems.append(problem)
         if self._stop_early:
             self._enough.set()
+
+    def _reporting(self, hook: Callable[..., None]) -> Callable[..., None]:
+        """Report a crash of the hook. It runs inside a request, so the operator would take it for a failed write."""
+
+        def reporting(*arguments: Any) -> None:
+            try:
+                hook(*arguments)
+            except Exception:  # noqa: BLE001
+                self.complain(f"crash: {traceback.format_exc(-4)}")
+
+        return reporting
 
     def _see(self, moment: Write, cluster: ClusterState) -> None:
         if self._enough.is_set():
