@@ -72,6 +72,7 @@ class CombinedWorld(World):
         super().__init__(replace(scenario, settings=SETTINGS | scenario.settings), report, stop_early=stop_early)
         self.record = Record(self.loop.time, self._config_of, self._stored_packages, deployment_policy={})
         self.record.exemptions = report.exemptions
+        self.is_unattended = scenario.unattended
         self.observer = Observer(self.record, self.note, self.complain)
         self.machines, self.kubectl, self.user = Machines(self), Kubectl(self), User(self)
         self.host_agents, self.reverts = Agents(self), Reverts(self)
@@ -265,6 +266,9 @@ class CombinedWorld(World):
 
     def disturb(self, host: Host, cause: str) -> None:
         host.disturbances[cause] = self.record.acted_at = self.record.now
+        is_held = host.held_since is not None and host.reported(MAIN) in ("in_progress", "blocked")
+        if cause in ("notice", "deletion") and is_held and "health" in self.scenario.crs[MAIN]:
+            self.is_unattended = False  # OTH-2: this is what a quarantine and a repair of a harmed node look like
 
     def set_policy(self, name: str, spec: Spec) -> None:
         self.record.policies[name], self.record.policies_edited_at = spec, self.record.now
@@ -287,7 +291,7 @@ class CombinedWorld(World):
             rollout = self.record.rollouts.get(moment.name)
             if rollout and rollout.withdrawn:
                 self.reach("rolled-back" if rollout.is_rolled_back else "requested", self.record.nodes()[0])
-            if self.scenario.unattended and rollout and (stalled := rollout.conditions.get("Stalled")):
+            if self.is_unattended and rollout and (stalled := rollout.conditions.get("Stalled")):
                 self.complain(f"GUA-7 stalled-{stalled['reason']}: nothing is wrong, and: {stalled['message']}")
         elif moment.kind == "Node":
             self.observer.node_written(moment.name, moment.new, by_operator=moment.by_operator)
