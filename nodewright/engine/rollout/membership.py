@@ -52,4 +52,7 @@ def counts_in_its_batch(pick: Pick, outcome: Outcome | None, *, busy: bool, invo
         return False  # the pick is void (ROL-13)
     if is_blocked_in(pick) or (outcome is Outcome.BLOCKED and not busy):
         return False  # it counts in no batch, so it would wait forever for an evaluation
-    return is_pending or (membership_by(pick).holds_slot and (busy or outcome is None))
+    holds_slot = membership_by(pick).holds_slot
+    if outcome is None and not busy:
+        return holds_slot  # otherwise it has work to start or resume, which its own compartment must admit (GUA-2)
+    return is_pending or (holds_slot and busy)

@@ -96,6 +96,12 @@ CASES = {
     "compartments-renamed": _case(
         _gpu(deploymentPolicy="policy"), _at("config", "regroup"), deployment_policy=_policy(tiers=True)
     ),
+    "complete-node-joins-a-compartment": _case(
+        _gpu(deploymentPolicy="policy"),
+        _at("", "regroup", 94.5, node="n0", seconds=1),
+        _at("", "edit-config", 15),
+        deployment_policy={"compartments": _policy(tiers=True)["compartments"]},
+    ),
     "failures-under-a-strategy": _case(
         _gpu(deploymentPolicy="policy"),
         deployment_policy=_policy(strategy="fixed"),

@@ -15,7 +15,7 @@ from nodewright.engine.health.checks import PASSES
 from nodewright.engine.history import inherited
 from nodewright.engine.node import confirmations, package_work
 from nodewright.engine.plan import Engine
-from nodewright.engine.rollout import decisions
+from nodewright.engine.rollout import compartments, decisions
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.steps import batches
@@ -113,6 +113,11 @@ PLANTS = {
         "case/compartments-renamed", "orders", wrapped(decisions, "_number", _numbers_by_compartment)
     ),
     "old-policy-kept": Plant("case/compartments-renamed", "ROL-16 compartments", _keeps_the_first_policy),
+    "new-work-in-the-old-compartment": Plant(
+        "case/complete-node-joins-a-compartment",
+        "GUA-1 budget-",
+        wrapped(compartments, "counts_in_its_batch", lambda real, *a, **k: real(*a, **k) or k["is_pending"]),
+    ),
     "failures-free-their-places": Plant(
         "plain/harm/fails-config", "GUA-1 budget-failed", returns(Batch, "_used_up", None)
     ),

@@ -388,7 +388,7 @@ class Record:
             return {"budget": rollout.spec["interruptionBudget"]} if "interruptionBudget" in rollout.spec else {}
         policy = self.deployment_policy or {"compartments": [], "default": {}}
         found = (each for each in policy["compartments"] if matches(each["selector"], host.labels))
-        return next(found, policy["default"])
+        return next(found, policy.get("default", {}))
 
     def peers(self, rollout: Rollout, host: Host) -> list[Host]:
         """The other nodes of the host's compartment."""
