@@ -5,7 +5,7 @@ batch has finished and its result is recorded.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from nodewright.api.deployment_policy import Compartment as PolicyCompartment
@@ -14,7 +14,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.batch_size import BatchState, ceiling
 from nodewright.engine.rollout.cohorts import Cohort, Traits
-from nodewright.engine.rollout.membership import counts_in_its_batch
+from nodewright.engine.rollout.membership import Membership, counts_in_its_batch
 from nodewright.model.membership import has_completed
 from nodewright.model.pick import DEFAULT_COMPARTMENT, Pick
 from nodewright.model.reason import Code, Reason
@@ -173,12 +173,17 @@ def counted(state: BatchState, members: Iterable[Cohort], rollout: int) -> Batch
 
 
 def homes(
-    layout: Layout, cohorts: Iterable[Cohort], states: Mapping[str, BatchState], rollout: int
+    layout: Layout,
+    cohorts: Iterable[Cohort],
+    states: Mapping[str, BatchState],
+    rollout: int,
+    open_ended: Collection[str] = (),
 ) -> dict[str, list[Cohort]]:
     """Return, by compartment, the groups of nodes that the compartment's batch is responsible for.
 
     Nodes are assigned by their labels. But if a node's labels change during a batch, the node stays in that batch's
-    compartment until the result of the batch is recorded (ROL-12).
+    compartment until the result of the batch is recorded (ROL-12). The batches of the compartments in `open_ended` may
+    never have a result, so they keep a node only while it is in progress.
     """
     found: dict[str, list[Cohort]] = {name: [] for name in layout.compartments}
     for cohort in cohorts:
@@ -186,12 +191,15 @@ def homes(
         pick = traits.coming if traits.busy else traits.pick
         if pick is not None and pick.compartment != home:
             state = states.get(pick.compartment)
-            if state is not None and _belongs_to_its_pick(traits, pick, state, rollout):
-                home = pick.compartment
+            if state is not None:
+                is_current = pick.rollout == rollout and pick.batch == state.current_batch
+                is_pending = is_current and not state.evaluated and pick.compartment not in open_ended
+                home = pick.compartment if _belongs_to_its_pick(traits, pick, is_pending=is_pending) else home
         found[home].append(cohort)
     return found
 
 
-def _belongs_to_its_pick(node: Traits, pick: Pick, state: BatchState, rollout: int) -> bool:
-    is_pending = pick.rollout == rollout and pick.batch == state.current_batch and not state.evaluated
+def _belongs_to_its_pick(node: Traits, pick: Pick, *, is_pending: bool) -> bool:
+    if node.membership is Membership.READMITTING and not node.busy:
+        return False  # the compartment of its labels admits the cordon (GUA-2)
     return counts_in_its_batch(pick, node.outcome, busy=node.busy, involved=node.involved, is_pending=is_pending)

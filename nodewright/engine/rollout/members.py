@@ -59,6 +59,7 @@ class Members:
     releasing: int = 0
     """The number of nodes whose final write is in progress. Until it is stored, they may still be cordoned."""
     soaking: int = 0
+    readmitting: int = 0
 
     @property
     def set_aside(self) -> tuple[str, ...]:
@@ -121,6 +122,7 @@ def _sort(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     if state.holds_slot:
         members.slots += len(nodes)
         members.soaking += len(nodes) * (state is Membership.SOAKING)
+        members.readmitting += len(nodes) * (state is Membership.READMITTING)
         if not is_unfinished(pick) or pick.rollout != batch.rollout or pick.compartment != batch.compartment:
             members.adopted += nodes
         else:

@@ -46,13 +46,10 @@ def membership_after_leaving(pick: Pick | None, *, is_at_work: bool, is_reachabl
 def counts_in_its_batch(pick: Pick, outcome: Outcome | None, *, busy: bool, involved: bool, is_pending: bool) -> bool:
     """Whether a relabelled node still belongs to the compartment that its pick names (ROL-12).
 
-    `is_pending` says that the pick's batch is that compartment's current one, and has not been evaluated.
+    `is_pending` says that the pick's batch is that compartment's current one, and is still to be evaluated.
     """
     if not (busy or has_completed(pick) or involved):
         return False  # the pick is void (ROL-13)
     if is_blocked_in(pick) or (outcome is Outcome.BLOCKED and not busy):
         return False  # it counts in no batch, so it would wait forever for an evaluation
-    holds_slot = membership_by(pick).holds_slot
-    if outcome is None and not busy:
-        return holds_slot  # otherwise it has work to start or resume, which its own compartment must admit (GUA-2)
-    return is_pending or (holds_slot and busy)
+    return is_pending or (membership_by(pick).holds_slot and (busy or outcome is None))

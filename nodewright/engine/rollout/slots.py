@@ -57,6 +57,16 @@ class Slots:
         is_full = compartment.strategy is None and self.slots + more + down >= self._size
         return self._too_full() if is_full else None
 
+    def _overfull(self, in_service: int) -> Reason | None:
+        """Return why a node that holds a slot may not be cordoned yet, or None (GUA-2).
+
+        A batch exceeds its limit if that was lowered after its nodes started. `in_service` of them wait for a cordon.
+        """
+        down = self.down if self._compartment.strategy is None else 0
+        if self.slots + down <= self.largest_domain:
+            return None
+        return self._full(-in_service) or self._used_up(-in_service)
+
     def _filled(self, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
         return budget_used_up(self._compartment.name, ceiling, nodes, may_uninstall=self._common.may_uninstall)
 

@@ -15,7 +15,7 @@ from nodewright.engine.health.checks import PASSES
 from nodewright.engine.history import inherited
 from nodewright.engine.node import confirmations, package_work
 from nodewright.engine.plan import Engine
-from nodewright.engine.rollout import compartments, decisions
+from nodewright.engine.rollout import decisions
 from nodewright.engine.rollout.batch import Batch
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.steps import batches
@@ -116,7 +116,7 @@ PLANTS = {
     "new-work-in-the-old-compartment": Plant(
         "case/complete-node-joins-a-compartment",
         "GUA-1 budget-",
-        wrapped(compartments, "counts_in_its_batch", lambda real, *a, **k: real(*a, **k) or k["is_pending"]),
+        wrapped(decisions, "homes", lambda real, *arguments: real(*arguments[:-1])),
     ),
     "failures-free-their-places": Plant(
         "plain/harm/fails-config", "GUA-1 budget-failed", returns(Batch, "_used_up", None)

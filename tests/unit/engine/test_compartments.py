@@ -244,37 +244,6 @@ def test_a_relabelled_member_that_failed_fails_its_old_batch_and_goes_on_in_the_
     assert world.batch(compartment="a")["failedNodes"] + world.batch()["failedNodes"] == 0
 
 
-@pytest.mark.parametrize(
-    "before",
-    [{}, {"interruptionBudget": {"count": 4}}, {"interruptionBudget": {"count": 4}, "pacing": "Rolling"}],
-    ids=["no budget", "batches", "rolling"],
-)
-@pytest.mark.parametrize("default", [None, {"budget": ALL}], ids=["no default", "default"])
-@pytest.mark.parametrize("edit", [{"version": "2.0.0"}, {"configMap": {"a.conf": "2"}}], ids=["version", "config"])
-@pytest.mark.parametrize(("how", "status"), [("ok", "complete"), ("fail", "erroring")], ids=["complete", "failed"])
-def test_new_work_starts_in_the_compartment_of_the_nodes_labels(before, default, edit, how, status) -> None:
-    """ROL-6, ROL-12, GUA-2: also while the batch in which the node ended has no result, which may be forever."""
-    world = World("n1", "n2", "n3", "n4")
-    first = {"configMap": {"a.conf": "1"}}
-    before = before | {"deploymentPolicyOptions": {"resetBatchStateOnCompletion": False}}
-    world.cr(packages={"kernel": package(**first)}, **before)
-    world.outcomes |= {f"{node}:kernel-1.0.0:config": how for node in ("n1", "n2", "n3")}
-    world.outcomes["n4:kernel-1.0.0:apply"] = "hang"
-    world.run()
-    assert [world.status(node) for node in world.nodes] == [status] * 3 + ["in_progress"]
-    for node in ("n1", "n2", "n3"):
-        world.label(node, tier="a")
-        world.outcomes |= {f"{node}:kernel-1.0.0:config": "hang", f"{node}:kernel-2.0.0:upgrade": "hang"}
-    world.policy(default=default, compartments=[A])
-    before.pop("interruptionBudget", None)
-    world.cr(packages={"kernel": package(**first | edit)}, deploymentPolicy="policy", **before)
-    world.run()
-    world.outcomes["n4:kernel-1.0.0:apply"] = "ok"
-    world.run()
-    assert at_work(world) == ["n1"]
-    assert world.pick("n1").compartment == "a"
-
-
 def test_a_blocked_member_that_is_relabelled_goes_on_where_its_labels_say() -> None:
     """ROL-12, ROL-10a: it counts in no batch, and the one it was picked in has no room when nobody is left there."""
     world = rollout("-", A, default={"budget": {"percent": 30}, "strategy": None})

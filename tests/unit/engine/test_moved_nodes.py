@@ -1,0 +1,181 @@
+"""Nodes whose compartment or budget changes during a rollout: the new limits hold, and the old results count."""
+
+from typing import Any
+
+import pytest
+
+from tests.unit.engine.health_world import DRAINS, HealthWorld
+from tests.unit.engine.test_compartments import ALL, ONE_BY_ONE, A, at_work, made
+from tests.unit.engine.world import World, package
+
+ROLLING = {"pacing": "Rolling"}
+EARLIER_LIMITS = pytest.mark.parametrize(
+    "before",
+    [{}, {"interruptionBudget": {"count": 4}}, {"interruptionBudget": {"count": 4}} | ROLLING],
+    ids=["no budget", "batches", "rolling"],
+)
+
+
+def tier(name: str, count: int = 1, strategy: dict[str, Any] | None = None) -> dict[str, Any]:
+    return made(name, {"matchLabels": {"tier": name}}, strategy, count)
+
+
+def fleet(tiers: str) -> HealthWorld:
+    """A node per letter, n1 first."""
+    world = HealthWorld()
+    for number, name in enumerate(tiers, start=1):
+        world.add_node(f"n{number}", tier=name)
+    return world
+
+
+def ends(world: World, nodes: str, stage: str, how: str, version: str = "1.0.0") -> None:
+    world.outcomes |= {f"{node}:kernel-{version}:{stage}": how for node in nodes.split()}
+
+
+def drains(version: str = "1.0.0") -> dict[str, Any]:
+    return {"kernel": package(version, **DRAINS)}
+
+
+def with_policy(before: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in before.items() if key != "interruptionBudget"} | {"deploymentPolicy": "policy"}
+
+
+@EARLIER_LIMITS
+@pytest.mark.parametrize("default", [None, {"budget": {"count": 4}}], ids=["no default", "default"])
+@pytest.mark.parametrize("edit", [{"version": "2.0.0"}, {"configMap": {"a.conf": "2"}}], ids=["version", "config"])
+@pytest.mark.parametrize(("how", "status"), [("ok", "complete"), ("fail", "erroring")], ids=["complete", "failed"])
+def test_new_work_starts_in_the_compartment_of_the_nodes_labels(before, default, edit, how, status) -> None:
+    """ROL-6, ROL-12, GUA-2: also while the batch in which the node ended has no result, which may be forever."""
+    world = World("n1", "n2", "n3", "n4")
+    first = {"configMap": {"a.conf": "1"}}
+    before = before | {"deploymentPolicyOptions": {"resetBatchStateOnCompletion": False}}
+    world.cr(packages={"kernel": package(**first)}, **before)
+    world.outcomes |= {f"{node}:kernel-1.0.0:config": how for node in ("n1", "n2", "n3")}
+    world.outcomes["n4:kernel-1.0.0:apply"] = "hang"
+    world.run()
+    assert [world.status(node) for node in world.nodes] == [status] * 3 + ["in_progress"]
+    for node in ("n1", "n2", "n3"):
+        world.label(node, tier="a")
+        world.outcomes |= {f"{node}:kernel-1.0.0:config": "hang", f"{node}:kernel-2.0.0:upgrade": "hang"}
+    world.policy(default=default, compartments=[A])
+    world.cr(packages={"kernel": package(**first | edit)}, **with_policy(before))
+    world.run()
+    world.outcomes["n4:kernel-1.0.0:apply"] = "ok"
+    world.run()
+    assert at_work(world) == ["n1"]
+    assert world.pick("n1").compartment == "a"
+
+
+@EARLIER_LIMITS
+@pytest.mark.parametrize("strategy", [None, ONE_BY_ONE], ids=["budget", "strategy"])
+@pytest.mark.parametrize("how", ["hang", "fail"])
+def test_a_cordoned_node_uses_the_budget_of_the_compartment_that_it_moves_to(before, strategy, how) -> None:
+    """ROL-12, SAF-1, GUA-1."""
+    world = fleet("ab")
+    ends(world, "n1", "interrupt", how)
+    ends(world, "n2 n3", "interrupt", "hang")
+    world.cr(packages=drains(), **before)
+    world.run()
+    world.policy(default={"budget": ALL}, compartments=[tier("a", 1, strategy), tier("b")])
+    world.cr(packages=drains(), **with_policy(before))
+    world.add_node("n3", tier="a")
+    world.run()
+    assert world.cordoned() == ["n1", "n2"]
+    world.outcomes.clear()
+    world.cr(packages=drains("2.0.0"), **with_policy(before))
+    world.run()
+    assert set(world.statuses().values()) == {"complete"}
+
+
+def test_nodes_that_completed_without_a_budget_count_for_the_progress_of_their_new_compartment() -> None:
+    """ROL-11, ROL-12: beyond `safetyLimit`, a failed batch stops nothing."""
+    world = fleet("aaaaaa")
+    world.cr(packages=drains())
+    for node in ("n5", "n6"):
+        world.ignore(node)
+    world.run()
+    world.policy(compartments=[tier("a", 2, {"fixed": {"initialBatch": 1, "failureThreshold": 1}})])
+    world.cr(packages=drains(), deploymentPolicy="policy")
+    ends(world, "n5", "apply", "fail")
+    for node in ("n5", "n6"):
+        world.ignore(node, on=False)
+    world.run()
+    assert (world.batch(compartment="a")["completedNodes"], world.status("n6")) == (5, "complete")
+
+
+@pytest.mark.parametrize("retry", ["delete the Job", "rerun"])
+def test_the_failure_of_a_moved_node_stops_its_batch_although_it_is_retried(retry) -> None:
+    """ROL-11, ROL-12: the retry waits for the batch's result, and then runs in the new compartment."""
+    world = fleet("aaaaaaaa")
+    world.policy(compartments=[tier("a", 2, {"exponential": {"initialBatch": 2, "failureThreshold": 1}}), tier("b")])
+    ends(world, " ".join(world.nodes), "apply", "hang")
+    ends(world, "n1", "apply", "fail")
+    world.cr(packages=drains(), deploymentPolicy="policy")
+    world.run()
+    world.label("n1", tier="b")
+    ends(world, "n1", "apply", "hang")
+    world.reset("n1") if retry == "rerun" else world.delete_job(world.job("n1:kernel-1.0.0:apply").metadata.name)
+    world.run()
+    assert at_work(world) == ["n2"]
+    assert "has moved to compartment b" in world.plan().outcomes["n1"].reason.text
+    ends(world, "n2", "apply", "ok")
+    world.run()
+    assert world.batch(compartment="a")["shouldStop"]
+    assert (at_work(world), world.pick("n1").compartment) == (["n1"], "b")
+
+
+def test_the_success_of_a_moved_node_counts_in_its_batch_although_it_is_rerun() -> None:
+    """ROL-11, ROL-12."""
+    world = fleet("a" * 9)
+    strategy = {"fixed": {"initialBatch": 4, "batchThreshold": 75, "failureThreshold": 1}}
+    world.policy(compartments=[tier("a", 4, strategy), tier("b")])
+    ends(world, "n4", "apply", "hang")
+    world.cr(packages=drains(), deploymentPolicy="policy")
+    world.run()
+    world.label("n1", tier="b")
+    world.reset("n1")
+    world.run()
+    ends(world, "n4", "apply", "fail")
+    world.run()
+    assert [node for node, status in world.statuses().items() if status != "complete"] == ["n4"]
+
+
+def started_without_a_cordon(before: dict[str, Any], limit: dict[str, Any], how: str) -> HealthWorld:
+    """Four serving nodes are in progress when a limit of one, and then a version with an interrupt, is applied."""
+    world = fleet("aaaa")
+    world.policy(default={"budget": {"count": 4}}, compartments=[tier("a")])
+    ends(world, "n1 n2 n3 n4", "apply", "hang")
+    ends(world, "n1 n2 n3 n4", "interrupt", how, "2.0.0")
+    world.cr(packages={"kernel": package()}, **before)
+    world.run()
+    for packages in ({"kernel": package()}, drains("2.0.0")):
+        world.cr(packages=packages, pacing=before.get("pacing", "Batches"), **limit)
+        world.run()
+    return world
+
+
+NEW_LIMITS = pytest.mark.parametrize(
+    "limit", [{"interruptionBudget": {"count": 1}}, {"deploymentPolicy": "policy"}], ids=["budget", "policy"]
+)
+
+
+@EARLIER_LIMITS
+@NEW_LIMITS
+def test_serving_nodes_in_progress_are_cordoned_within_the_limit_that_is_in_force(before, limit) -> None:
+    """GUA-2."""
+    world = started_without_a_cordon(before, limit, "hang")
+    for node in world.nodes:
+        assert world.cordoned() == [node]
+        world.restart()
+        ends(world, node, "interrupt", "ok", "2.0.0")
+        world.run()
+    assert set(world.statuses().values()) == {"complete"}
+
+
+@EARLIER_LIMITS
+@NEW_LIMITS
+def test_serving_nodes_in_progress_stay_in_service_when_a_failed_one_uses_up_the_budget(before, limit) -> None:
+    """GUA-2, GUA-7, SAF-1."""
+    world = started_without_a_cordon(before, limit, "fail")
+    assert world.cordoned() == ["n1"]
+    assert world.says("Stalled")
