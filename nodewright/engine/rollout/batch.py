@@ -16,11 +16,12 @@ from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.rollout.batch_result import evaluated, size_of
 from nodewright.engine.rollout.batch_size import BatchState
 from nodewright.engine.rollout.candidates import in_starting_order, named, waiting
-from nodewright.engine.rollout.cohorts import PREFERENCE, Cohort
+from nodewright.engine.rollout.cohorts import Cohort
 from nodewright.engine.rollout.compartments import Compartment
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
 from nodewright.engine.rollout.members import CurrentBatch, Members, sort_members
 from nodewright.engine.rollout.membership import Membership, membership_by, membership_of
+from nodewright.engine.rollout.moved_nodes import Elsewhere
 from nodewright.engine.rollout.round import Result, Round
 from nodewright.engine.rollout.slots import Slots, can_stop
 from nodewright.model.pick import Pick, after, is_unfinished
@@ -52,15 +53,14 @@ def begin(
     turns: Mapping[str, Reason],
     busy: Mapping[str, Pick | None],
     refused: Collection[str] = (),
-    elsewhere: int = 0,
+    elsewhere: Elsewhere | None = None,
 ) -> "Batch":
     """Return the `Batch` of one compartment, with a decision for each node that is already part of it.
 
     The candidates, which could join the batch, are decided afterwards. `state` is the batch state from the status,
     corrected by each node's `Pick`. `turns` maps the nodes that must wait to their reasons. `busy` has the nodes with
     writes in progress. `refused` has the nodes whose last write failed. Such nodes are selected last, so that they do
-    not block the other nodes in every reconcile (LIF-4). `elsewhere` counts the compartment's nodes that are in
-    progress or out of service in another compartment's batch (ROL-12).
+    not block the other nodes in every reconcile (LIF-4).
     """
     population = sum(len(cohort.nodes) for cohort in cohorts)
     if state.should_stop and not can_stop(compartment):
@@ -75,7 +75,8 @@ def begin(
     batch = Batch(
         compartment, common, members, fresh or state, size, turns=turns, refused=refused, evaluated=fresh is not None
     )
-    batch.count_elsewhere(elsewhere)
+    if elsewhere is not None:
+        batch.count(elsewhere)
     for node in members.busy:
         batch.decisions[node.name] = busy_decision(busy[node.name])
     for node in members.adopted:
@@ -138,13 +139,6 @@ class Batch(Slots):
         self._evaluated = evaluated
         self._aside = () if compartment.unlimited else members.set_aside
         self._gate = common.hold or (_RECORDING if evaluated or common.frozen else None)
-        self._in_service = members.readmitting
-
-    def count_elsewhere(self, nodes: int) -> None:
-        """Give slots to nodes in another compartment's batch, unless the budget has room for them beside this one."""
-        if not self._compartment.unlimited and self._size + nodes > self._compartment.ceiling:
-            self._left += nodes
-            self.slots += nodes
 
     def work_on(self, cohorts: Sequence[Cohort]) -> None:
         """Let the nodes in progress continue, except those that a constraint now blocks.
@@ -156,16 +150,17 @@ class Batch(Slots):
         for node in self.among(cohorts, self._common.new):
             if node.pick is not None and not self._common.frozen:
                 self.decisions[node.name] = Decision(Role.ACTIVE, msgspec.structs.replace(node.pick, new=True))
-        asking = (each for each in cohorts if each.traits.membership is Membership.READMITTING)
-        for node in sorted((node for cohort in asking for node in cohort.nodes.values()), key=PREFERENCE):
-            self._continue(node, self.decisions.get(node.name, _ACTIVE).pick or node.pick)
+        for cohort in cohorts:
+            for name, node in cohort.nodes.items() if cohort.traits.membership is Membership.READMITTING else ():
+                self._continue(node, self.decisions.get(name, _ACTIVE).pick or node.pick)
 
     def _continue(self, node: NodeFacts, pick: Pick | None) -> None:
         """Decide about a node that holds a slot. One that is in service is admitted again before its cordon (GUA-2)."""
         reason = self._turns.get(node.name) or (self._gate if node.asks_to_cordon else None)
-        if reason is None and membership_of(node) is Membership.READMITTING:
-            reason = None if node.joined_as_new else self._overfull(self._in_service)
-            self._in_service -= reason is None
+        must_fit = reason is None and membership_of(node) is Membership.READMITTING and not node.joined_as_new
+        if must_fit and self._is_overfull(new=self.members.new):
+            self.decisions[node.name] = Decision(Role.FINISHING, pick, self._too_full(), gives_back=True)
+            return
         role = Role.ACTIVE if reason is None else Role.FINISHING
         self.decisions[node.name] = Decision(role, pick, reason, admitted=reason is None and node.asks_to_cordon)
 
@@ -255,7 +250,7 @@ class Batch(Slots):
         for node in members.idle:
             self.decisions[node.name] = Decision(Role.WAITING, None, turns.get(node.name) or _not_now(node) or closed)
         admitted = [name for name, each in self.decisions.items() if each.admitted]
-        under_way = self.slots - self._left
+        under_way = self.slots - self._left - self._elsewhere
         return Result(
             self.decisions, self.shared, self.picked, self.state, under_way, self._evaluated, admitted, self._starves()
         )

@@ -16,7 +16,7 @@ from nodewright.engine.rollout.batch_size import read_batch_state
 from nodewright.engine.rollout.cohorts import Cohort, Cohorts
 from nodewright.engine.rollout.compartments import Layout, corrected, counted, homes
 from nodewright.engine.rollout.decision import Decision, Role, busy_decision, definite_decision
-from nodewright.engine.rollout.moved_nodes import moved_nodes
+from nodewright.engine.rollout.moved_nodes import elsewhere_in, held_retries
 from nodewright.engine.rollout.rollout_state import Rollout
 from nodewright.engine.rollout.round import Result, Round
 from nodewright.model.demand import Demand, Shortage
@@ -122,8 +122,9 @@ def decide_all(
     }
     open_ended = {n for n, each in layout.compartments.items() if common.frozen or each.unlimited or common.rolls(each)}
     members = homes(layout, cohorts, states, common.rollout, open_ended)
-    moved = moved_nodes(layout, members)
-    turns = {**moved.waiting, **turns} if moved.waiting else turns
+    elsewhere = elsewhere_in(layout, members)
+    if retries := held_retries(layout, members):
+        turns = {**retries, **turns}
     batches = {
         name: begin(
             compartment,
@@ -133,7 +134,7 @@ def decide_all(
             turns=turns,
             busy=busy,
             refused=refused,
-            elsewhere=moved.counted[name],
+            elsewhere=elsewhere[name],
         )
         for name, compartment in layout.compartments.items()
     }

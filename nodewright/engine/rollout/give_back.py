@@ -43,7 +43,8 @@ def with_returns(
         for cohort in cohorts
         if cohort.traits.membership is Membership.READMITTING
         for name in cohort.nodes
-        if (reason := decided.decisions[name].reason) is not None and reason.code in INDEFINITE
+        if (reason := decided.decisions[name].reason) is not None
+        if reason.code in INDEFINITE or decided.decisions[name].gives_back
     }
     give_back = {**denied, **give_back}
     changed = {}

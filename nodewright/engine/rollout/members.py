@@ -59,7 +59,8 @@ class Members:
     releasing: int = 0
     """The number of nodes whose final write is in progress. Until it is stored, they may still be cordoned."""
     soaking: int = 0
-    readmitting: int = 0
+    new: int = 0
+    """The number of `slots` that nodes hold which had never served workloads (SAF-3a)."""
 
     @property
     def set_aside(self) -> tuple[str, ...]:
@@ -105,6 +106,7 @@ def _sort_busy(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     members.busy += nodes
     if membership_by(pick).holds_slot:
         members.slots += len(nodes)
+        members.new += len(nodes) * (pick is not None and pick.new)
     elif traits.out_of_service:
         members.out_of_service |= cohort.nodes
     elif traits.membership.keeps_batch_open:
@@ -122,7 +124,7 @@ def _sort(members: Members, cohort: Cohort, batch: CurrentBatch) -> None:
     if state.holds_slot:
         members.slots += len(nodes)
         members.soaking += len(nodes) * (state is Membership.SOAKING)
-        members.readmitting += len(nodes) * (state is Membership.READMITTING)
+        members.new += len(nodes) * (is_unfinished(pick) and pick.new)
         if not is_unfinished(pick) or pick.rollout != batch.rollout or pick.compartment != batch.compartment:
             members.adopted += nodes
         else:

@@ -1,38 +1,49 @@
 """Keeps a compartment's limits for its nodes that still belong to another compartment's batch (ROL-12)."""
 
-from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.cohorts import Cohort
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.membership import Membership, membership_by
 from nodewright.model.reason import Code, Reason
 
 
-@dataclass(frozen=True, slots=True)
-class MovedNodes:
-    """The nodes whose labels name another compartment than their batch does."""
+@dataclass(slots=True)
+class Elsewhere:
+    """A compartment's nodes that use its budget from another compartment's batch. Soaking nodes serve, and use none."""
 
-    counted: Counter[str] = field(default_factory=Counter)
-    """How many of them are in progress or out of service, by the compartment of their labels."""
-    waiting: dict[str, Reason] = field(default_factory=dict)
-    """Those that could resume. They wait until their batch has finished, and their own compartment admits them."""
+    in_progress: int = 0
+    out_of_service: dict[str, NodeFacts] = field(default_factory=dict)
 
 
-def moved_nodes(layout: Layout, homes: Mapping[str, Iterable[Cohort]]) -> MovedNodes:
-    """Find the moved nodes. `homes` has the nodes that each compartment's batch is responsible for."""
-    found = MovedNodes()
+def elsewhere_in(layout: Layout, homes: Mapping[str, Iterable[Cohort]]) -> dict[str, Elsewhere]:
+    """Return `Elsewhere` for each compartment. `homes` has the nodes that each batch is responsible for."""
+    found = {name: Elsewhere() for name in layout.compartments}
+    for home, cohorts in homes.items():
+        for cohort in (each for each in cohorts if layout.named(each) != home):
+            traits, own = cohort.traits, found[layout.named(cohort)]
+            state = membership_by(traits.coming) if traits.busy else traits.membership
+            if state.holds_slot:
+                own.in_progress += len(cohort.nodes) * (traits.membership is not Membership.SOAKING)
+            elif traits.out_of_service:
+                own.out_of_service |= cohort.nodes
+    return found
+
+
+def held_retries(layout: Layout, homes: Mapping[str, Iterable[Cohort]]) -> dict[str, Reason]:
+    """Return the moved nodes that serve and could resume, each with its reason to wait.
+
+    Only their own compartment may admit them, and their failure must first count in their batch. A node that is out of
+    service resumes in its batch, because that disrupts nothing more (SAF-3).
+    """
+    found: dict[str, Reason] = {}
     for home, cohorts in homes.items():
         for cohort in cohorts:
-            if (labelled := layout.named(cohort)) == home:
-                continue
-            traits = cohort.traits
-            state = membership_by(traits.coming) if traits.busy else traits.membership
-            if state.holds_slot or traits.out_of_service:
-                found.counted[labelled] += len(cohort.nodes)
-            if state is Membership.RESUMING:
+            traits, labelled = cohort.traits, layout.named(cohort)
+            if labelled != home and traits.membership is Membership.RESUMING and not traits.out_of_service:
                 text = f"the node has moved to compartment {labelled}, and waits for its batch in {home} to finish"
                 reason = Reason(Code.BATCH_FULL, text, "every node in the batch has finished", compartment=home)
-                found.waiting.update(dict.fromkeys(cohort.nodes, reason))
+                found |= dict.fromkeys(cohort.nodes, reason)
     return found

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.compartments import Compartment
+from nodewright.engine.rollout.moved_nodes import Elsewhere
 from nodewright.engine.rollout.out_of_service import budget_used_up, has_failed
 from nodewright.engine.rollout.round import Round
 from nodewright.model.pick import DEFAULT_COMPARTMENT
@@ -22,6 +23,14 @@ class Slots:
         self._compartment = compartment
         self._common = common
         self._size = size
+        self._elsewhere = 0
+
+    def count(self, elsewhere: Elsewhere) -> None:
+        """Count the compartment's nodes in other batches. They take no slot if the budget has room beside the batch."""
+        self.out_of_service |= elsewhere.out_of_service
+        if not self._compartment.unlimited and self._size + elsewhere.in_progress > self._compartment.ceiling:
+            self._elsewhere = elsewhere.in_progress
+            self.slots += elsewhere.in_progress
 
     @property
     def largest_domain(self) -> int:
@@ -57,15 +66,10 @@ class Slots:
         is_full = compartment.strategy is None and self.slots + more + down >= self._size
         return self._too_full() if is_full else None
 
-    def _overfull(self, in_service: int) -> Reason | None:
-        """Return why a node that holds a slot may not be cordoned yet, or None (GUA-2).
-
-        A batch exceeds its limit if that was lowered after its nodes started. `in_service` of them wait for a cordon.
-        """
+    def _is_overfull(self, *, new: int) -> bool:
+        """Whether the batch exceeds a limit that was lowered after it started. `new` nodes do not count (SAF-3a)."""
         down = self.down if self._compartment.strategy is None else 0
-        if self.slots + down <= self.largest_domain:
-            return None
-        return self._full(-in_service) or self._used_up(-in_service)
+        return self.slots - new + down > self.largest_domain
 
     def _filled(self, ceiling: int, nodes: Collection[NodeFacts]) -> Reason:
         return budget_used_up(self._compartment.name, ceiling, nodes, may_uninstall=self._common.may_uninstall)
@@ -75,6 +79,9 @@ class Slots:
             return Reason(Code.BUDGET_ZERO, "the budget allows 0 nodes at a time", "you raise interruptionBudget")
         name = self._compartment.name
         where = "" if name == DEFAULT_COMPARTMENT else f" in compartment {name}"
+        if self._elsewhere and self._elsewhere == self.slots:
+            text = f"nodes that have moved to compartment {name} are still in progress in their earlier batch"
+            return Reason(Code.BATCH_FULL, text, "those nodes have finished", compartment=name)
         if self._common.rolls(self._compartment):
             text = f"waiting for a free slot in the budget of {self._size}{where}"
             return Reason(Code.BATCH_FULL, text, "a node in progress finishes", compartment=name)

@@ -105,12 +105,12 @@ def test_nodes_that_completed_without_a_budget_count_for_the_progress_of_their_n
 
 @pytest.mark.parametrize("retry", ["delete the Job", "rerun"])
 def test_the_failure_of_a_moved_node_stops_its_batch_although_it_is_retried(retry) -> None:
-    """ROL-11, ROL-12: the retry waits for the batch's result, and then runs in the new compartment."""
+    """ROL-11, ROL-12: the node serves, so its retry waits for the batch's result, and runs in the new compartment."""
     world = fleet("aaaaaaaa")
     world.policy(compartments=[tier("a", 2, {"exponential": {"initialBatch": 2, "failureThreshold": 1}}), tier("b")])
     ends(world, " ".join(world.nodes), "apply", "hang")
     ends(world, "n1", "apply", "fail")
-    world.cr(packages=drains(), deploymentPolicy="policy")
+    world.cr(packages={"kernel": package()}, deploymentPolicy="policy")
     world.run()
     world.label("n1", tier="b")
     ends(world, "n1", "apply", "hang")
@@ -179,3 +179,102 @@ def test_serving_nodes_in_progress_stay_in_service_when_a_failed_one_uses_up_the
     world = started_without_a_cordon(before, limit, "fail")
     assert world.cordoned() == ["n1"]
     assert world.says("Stalled")
+
+
+# --- the waits above end
+
+LATE_CORDON = {"prepare": package(), "kernel": package(**DRAINS, dependsOn={"prepare": "1.0.0"})}
+"""A node serves until `prepare` is complete."""
+
+
+def prepares(world: World, nodes: str) -> None:
+    world.outcomes |= {f"{node}:prepare-1.0.0:apply": "hang" for node in nodes.split()}
+
+
+def assert_completes_after_a_retry(world: HealthWorld) -> None:
+    world.run()
+    world.outcomes.clear()
+    world.run()
+    for job in [each for each in world.jobs.values() if each.condition("Failed")]:
+        world.delete_job(job.metadata.name)
+    world.wait(3600)
+    assert {each.published["status"] for each in world.crs.values()} == {"complete"}
+
+
+def test_failed_nodes_that_swap_compartments_do_not_wait_for_each_other() -> None:
+    """ROL-12, GUA-6."""
+    world = fleet("aabb")
+    world.policy(compartments=[tier("a", 2), tier("b", 2)])
+    ends(world, "n1 n3", "config", "fail")
+    prepares(world, "n2 n4")
+    world.cr(packages=LATE_CORDON, deploymentPolicy="policy")
+    world.run()
+    world.label("n1", tier="b")
+    world.label("n3", tier="a")
+    assert_completes_after_a_retry(world)
+
+
+@pytest.mark.parametrize("change", ["n2 fails and moves", "n1 moves", "the budget is lowered"])
+def test_a_node_that_waits_for_its_batch_keeps_no_room_that_a_predecessor_needs(change) -> None:
+    """ROL-12, GUA-2, GUA-6, BUD-10: n1 holds a slot and waits for `first`, which waits for the room that n2 has."""
+    world = fleet("b" if change == "n1 moves" else "a")
+    world.label("n1", firmware="old")
+    world.maintain(maxUnavailable={"count": 1})
+    world.policy(compartments=[tier("a", 1 if change == "n1 moves" else 2), tier("b")])
+    world.cr(packages=LATE_CORDON, deploymentPolicy="policy", priority=50)
+    world.run()
+    world.add_node("n2", tier="a")
+    ends(world, "n2", "config", "fail") if change == "n2 fails and moves" else prepares(world, "n2")
+    world.outcomes["n1:sysctl-1.0.0:apply"] = "hang"
+    world.cr(packages=LATE_CORDON | {"sysctl": package()}, deploymentPolicy="policy", priority=50)
+    world.run()
+    old = {"matchLabels": {"firmware": "old"}}
+    world.cr("first", packages={"firmware": package(**DRAINS)}, priority=1, nodeSelectors=old)
+    world.run()
+    if change == "the budget is lowered":
+        world.policy(compartments=[tier("a"), tier("b")])
+    elif change == "n1 moves":
+        world.label("n1", tier="a")
+    else:
+        world.label("n2", tier="b")
+    assert_completes_after_a_retry(world)
+
+
+@pytest.mark.parametrize(("how", "budget"), [("ok", 1), ("fail", 2)], ids=["soaking", "failed"])
+def test_a_moved_node_closes_no_compartment_that_has_room(how, budget) -> None:
+    """ROL-12, SAF-1, GUA-6."""
+    world = fleet("aa")
+    world.policy(compartments=[tier("a", 2), tier("b", budget)])
+    ends(world, "n1", "config", how)
+    world.cr(packages=drains(), deploymentPolicy="policy", health={"soak": "24h", "maxFailed": 3})
+    world.wait(600)
+    world.label("n1", tier="b")
+    world.add_node("n3", tier="b")
+    world.wait(600)
+    assert world.phases()["n3"] == "soaking"
+
+
+def test_a_node_that_waits_for_moved_nodes_says_so() -> None:
+    """ROL-12, GUA-7."""
+    world = fleet("a")
+    world.policy(compartments=[tier("a"), tier("b")])
+    ends(world, "n1", "interrupt", "hang")
+    world.cr(packages=drains(), deploymentPolicy="policy")
+    world.run()
+    world.label("n1", tier="b")
+    world.add_node("n2", tier="b")
+    world.run()
+    assert "moved to compartment b are still in progress" in world.plan().outcomes["n2"].reason.text
+
+
+def test_a_lowered_budget_splits_no_domain_that_must_start_together() -> None:
+    """GUA-2, BUD-6."""
+    world = fleet("aa")
+    world.maintain(topology={"key": "tier", "together": True})
+    prepares(world, "n1 n2")
+    world.cr(packages=LATE_CORDON, interruptionBudget={"count": 2})
+    world.run()
+    world.cr(packages=LATE_CORDON, interruptionBudget={"count": 1})
+    world.outcomes.clear()
+    world.run()
+    assert (world.cordoned(), world.says("Stalled")) == ([], "DomainTooLarge")
