@@ -61,9 +61,15 @@ def batches_are_scored_by_their_nodes(it: Planned) -> Iterator[str]:
         threshold = _strategy(it, name)[1].get("batchThreshold", 100)
         verdicts = {100 * count // (count + failed) < threshold for count in counts if count + failed}
         expected = [(lost, before["consecutiveFailures"] + 1 if lost else 0) for lost in verdicts]
-        is_early = any(is_open(each) and it.has_begun(node) for node, each in members.items())
+        is_early = any(is_open(each) and it.has_begun(node) and not _moves(it, node) for node, each in members.items())
         if is_early or (state["lastBatchFailed"], state["consecutiveFailures"]) not in expected:
             yield f"score: {name} of {it.cr} is evaluated as {state} from {members}"
+
+
+def _moves(it: Planned, node: str) -> bool:
+    """Whether the plan hands a serving node to another compartment, which admits its cordon (ROL-12)."""
+    written = it.written.get(node) or it.stored[node]
+    return written["compartment"] != it.stored[node]["compartment"] and not it.nodes[node].spec.unschedulable
 
 
 def _starting(it: Planned) -> list[str]:
