@@ -26,11 +26,13 @@ def instructions(work: Callable[[], object]) -> int:
         return trace
 
     before = sys.gettrace()
+    sys._getframe().f_trace_opcodes = True  # Python 3.12 reports opcodes only if a frame asked before `settrace`
     sys.settrace(trace)
     try:
         work()
     finally:
         sys.settrace(before)
+    assert count, "nothing was counted"
     return count
 
 

@@ -200,7 +200,8 @@ def _laughs():
     [
         ("a.json", '{"a": "hunter2",}', "cannot be read as JSON: .* in line 1"),
         ("a.json", '{"a": NaN}', "cannot be read as JSON"),
-        ("a.json", '{"a":' * 5000, "nested too deeply"),
+        ("a.json", '{"a":' * 100_000, "nested too deeply"),
+        ("a.json", '{"a":' * 5000 + "1" + "}" * 5000, "nested"),  # Python 3.12 can parse this
         ("a.json", '{"a":' * 99 + "1" + "}" * 99, "nested more than 64"),
         ("a.yaml", "a: hunter2\n b: 1\n", "cannot be read as YAML: .* in line 2"),
         ("a.yaml", "a: 1\n---\nb: 1\n", "several documents"),
