@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from nodewright.model.times import rfc3339
 from tests.unit.engine.health_world import DRAINS, HealthWorld
 from tests.unit.engine.test_compartments import ALL, ONE_BY_ONE, A, at_work, made
 from tests.unit.engine.world import World, package
@@ -278,3 +279,35 @@ def test_a_lowered_budget_splits_no_domain_that_must_start_together() -> None:
     world.outcomes.clear()
     world.run()
     assert (world.cordoned(), world.says("Stalled")) == ([], "DomainTooLarge")
+
+
+@NEW_LIMITS
+@pytest.mark.parametrize("writes", range(1, 6))
+@pytest.mark.parametrize("upset", ["crash", "freeze"])
+def test_a_lowered_limit_holds_through_a_crash_or_a_freeze_after_any_write(limit, writes, upset) -> None:
+    """GUA-2, GUA-6, LIF-2, WIN-4."""
+    world = fleet("aaaa")
+    world.policy(compartments=[tier("a")])
+    prepares(world, "n1 n2 n3 n4")
+    world.cr(packages=LATE_CORDON, interruptionBudget={"count": 4})
+    world.run()
+    world.cr(packages=LATE_CORDON, **limit)
+    world.outcomes.clear()
+    ends(world, "n1 n2 n3 n4", "interrupt", "hang")
+    for node in world.nodes:
+        world.succeed(f"{node}:prepare-1.0.0:apply")
+    world.settle()
+    for node in world.nodes:
+        world.succeed(f"{node}:prepare-1.0.0:config")
+    world.step(writes=writes)
+    assert len(world.cordoned()) <= 1
+    if upset == "freeze":
+        world.maintain(freezes=[{"name": "now", "from": rfc3339(world.now)}])
+        world.wait(600)
+        assert world.cordoned() == []
+        world.maintain(maxUnavailable={"count": 4})
+    else:
+        world.restart()
+    world.run()
+    assert len(world.cordoned()) == 1
+    assert_completes_after_a_retry(world)
