@@ -37,11 +37,12 @@ def grub(request, tmp_path_factory):
     command += uefi_options(built, folder) if request.param == "uefi" else []
 
     @cache
-    def boot(files):
+    def boot(files, prefix):
         for each in (tree / "boot/grub").glob("*.cfg"):
             each.unlink()
         for name, text in files:
-            (tree / "boot/grub" / name).write_text(text)
+            start = f"insmod linux; insmod test; set prefix={prefix}\n" if prefix and name == "grub.cfg" else ""
+            (tree / "boot/grub" / name).write_text(start + text)
         disk.write_bytes(first_sectors)
         run("truncate", "--reference", built / "base.img", disk)
         run("mke2fs", "-qF", "-text4", "-b4096", f"-Eoffset={START}", "-d", tree, disk, "64M")
@@ -70,13 +71,13 @@ class Server:
     def job(self, *names):
         return [self.host.job(name, ARGUMENTS) for name in names]
 
-    def boot(self, *, comes_up=True):
+    def boot(self, *, comes_up=True, prefix=""):
         """Return the `linux` line that ran, and whether it has the new argument."""
         chroot = self.host
         if (chroot / "/boot/grub/next").exists():
             self._save(f"{chroot.text(SAVED)}\nnext_entry={chroot.text('/boot/grub/next')}")
         line, saved = self._grub(
-            tuple((each.name, each.read_text()) for each in sorted((chroot / "/boot/grub").iterdir()))
+            tuple((each.name, each.read_text()) for each in sorted((chroot / "/boot/grub").iterdir())), prefix
         )
         self._save(re.sub(r"(?m)^(initrdfail|prev_entry)=.*", "", saved) if comes_up else saved)
         chroot.boot(command_line=line)
@@ -130,3 +131,13 @@ def test_the_host_boots_although_the_kernel_of_the_earlier_entry_is_gone(server)
     server.host.put("/boot/grub/grub.cfg", server.host.text("/boot/grub/grub.cfg").replace("/vmlinuz", "/removed"))
     assert server.job("config") == [0]
     assert server.boot() == ("first", True)
+
+
+@pytest.mark.parametrize("name", ["plain"])
+def test_a_good_argument_is_confirmed_although_grub_has_another_prefix(server):
+    """RVT-5. The agent cannot see a prefix that is set before grub.cfg is read."""
+    assert server.job("config", "interrupt") == [0, 0]
+    assert server.boot(prefix="/EFI/other") == ("first", True)
+    assert "nodewright.trial" not in server.host.text("/proc/cmdline")
+    server.host.wait(30)
+    assert server.job("interrupt", "post-interrupt") == [0, 0]

@@ -212,6 +212,19 @@ def test_a_reset_in_the_trial_returns_to_the_earlier_arguments_without_another_b
     assert (host.boots, host.state()) == (3, before)
 
 
+@pytest.mark.parametrize("is_good", [True, False])
+def test_where_grub_skips_the_trial_the_timer_alone_protects(host, capfd, is_good):
+    """RVT-5. With another `prefix`, GRUB starts the menu's own entry."""
+    assert host.job("config", ARGUMENTS) == host.job("interrupt", ARGUMENTS) == 0
+    host.boot(command_line="ro iommu=off")
+    host.wait(30)
+    if is_good:
+        assert host.job("interrupt", ARGUMENTS) == host.job("post-interrupt", ARGUMENTS) == 0
+        assert "no trial boot, since GRUB started its own entry" in capfd.readouterr().err
+    host.wait(300)
+    assert (host.boots, host.text("/proc/cmdline")) == ((2, "ro iommu=off") if is_good else (3, "ro"))
+
+
 def test_where_grub_cannot_write_the_timer_alone_protects_and_the_log_says_so(host, capfd):
     """RVT-5."""
     host.put("/etc/layers", "lvm\n")

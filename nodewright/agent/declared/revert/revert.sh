@@ -58,10 +58,18 @@ is_shutting_down() {
     /org/freedesktop/login1 org.freedesktop.login1.Manager PreparingForShutdown 2>/dev/null)" = 'b true' ]
 }
 
+has_new_words() { # whether the kernel has the new arguments; GRUB may have skipped the trial and started its own entry
+  words=$(lines new-words 2>/dev/null)
+  [ -n "$words" ] && printf '%s\n' "$words" | while read -r word; do
+    case " $(cat /proc/cmdline) " in *" ${word#?} "*) sign=+ ;; *) sign=- ;; esac
+    [ "$word" = "$sign${word#?}" ] || exit 1
+  done
+}
+
 trial_state() { # "running" or "failed", once the host has booted for a trial
   { [ -e trial ] && read -r from word <trial && [ "$from" != "$boot" ]; } || return 0
   [ -e /boot/grub/nodewright.cfg ] || [ -e left-trial ] || return 0
-  if grep -qF "nodewright.trial=$word" /proc/cmdline; then echo running; else echo failed; fi
+  if grep -qF "nodewright.trial=$word" /proc/cmdline; then echo running; elif ! has_new_words; then echo failed; fi
 }
 
 leave_trial() { # once, because the undo may not get far under the new arguments

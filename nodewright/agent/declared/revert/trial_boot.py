@@ -17,7 +17,7 @@ from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import digest
 from nodewright.agent.declared.revert.boot_menu import BootEntry, default_entry
 from nodewright.agent.declared.revert.grub_script import MenuError
-from nodewright.agent.declared.revert.store import Change, Store, put
+from nodewright.agent.declared.revert.store import Change, Store, as_lines, put
 
 FILE: Final = "/boot/grub/nodewright.cfg"
 UNDO: Final = ("update-grub", "sync -f /boot/grub", f"rm -f {FILE}", "sync -d /boot/grub")
@@ -29,6 +29,7 @@ _INCLUDE: Final = b'\nif [ -f "${prefix}/nodewright.cfg" ]; then source "${prefi
 _DEFAULT: Final = 'if [ "${boot_once}" != true ]; then set default=nodewright-earlier; fi\n'
 _FALLBACK: Final = 'if [ -z "${fallback}" ]; then set fallback=0; fi\n'
 """An update may remove the kernel of a copied entry."""
+_ARGUMENTS: Final = re.compile(r"^\s*linux\w*\s+\S+(.*)", re.MULTILINE)
 _WRITABLE: Final = ("ext2", "xfs", "fat")
 """The file systems on which GRUB can clear its one-time entry, by GRUB's names."""
 
@@ -81,6 +82,8 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
         elif _is_running(store):
             change.put("came-up")
     if is_over:
+        if _has_new_arguments(store) and not _is_running(store):
+            machine.output.warn(timer_only("GRUB started its own entry instead"))
         return
     added = f" nodewright.trial={word} panic=10"
     if machine.has("dracut"):
@@ -93,6 +96,8 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
         return
     earlier = machine.text(FILE).partition(_DEFAULT)[0]
     put(machine.path(FILE), (earlier + _DEFAULT + trial).encode())
+    for change in store.changes("armed"):
+        change.put("new-words", as_lines(_differences(earlier, trial.replace(added, ""))))
     machine.run("grub-reboot", _TRIAL)
     machine.flush()
     put(store.path / "trial", f"{machine.host.boot_id()} {word}\n".encode())
@@ -101,12 +106,12 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
 
 def has_failed(store: Store) -> bool:
     """Whether the host has returned to the earlier arguments."""
-    return store.machine.path(FILE).exists() and _has_booted(store) and not _is_running(store)
+    return store.machine.path(FILE).exists() and _has_booted(store) and not _has_new_arguments(store)
 
 
 def is_untried(store: Store, change: Change) -> bool:
     """Whether the change has arguments that the running kernel was not started with."""
-    return change.has("arguments") and store.machine.path(FILE).exists() and not _is_running(store)
+    return change.has("arguments") and store.machine.path(FILE).exists() and not _has_new_arguments(store)
 
 
 def accept(machine: Machine) -> None:
@@ -148,6 +153,22 @@ def _has_booted(store: Store) -> bool:
 
 def _is_running(store: Store) -> bool:
     return _has_booted(store) and f"nodewright.trial={_trial(store)[1]}" in store.machine.text("/proc/cmdline")
+
+
+def _has_new_arguments(store: Store) -> bool:
+    """A GRUB whose `prefix` is not /boot/grub reads neither `FILE` nor the request, and starts the menu's own entry."""
+    words = [word for each in store.changes("armed") for word in each.text("new-words").split()]
+    running = store.machine.text("/proc/cmdline").split()
+    is_shown = bool(words) and all((word[1:] in running) == (word[0] == "+") for word in words)
+    return _is_running(store) or (_has_booted(store) and is_shown)
+
+
+def _differences(earlier: str, new: str) -> list[str]:
+    """Return `+WORD` or `-WORD` for each literal argument that only the new or only the earlier entry boots with."""
+    before, after = ([set(line.split()) for line in _ARGUMENTS.findall(each)] or [set()] for each in (earlier, new))
+    gained, lost = (set.intersection(*one).difference(*other) for one, other in ((after, before), (before, after)))
+    words = [*(f"+{each}" for each in gained), *(f"-{each}" for each in lost)]
+    return sorted(each for each in words if not re.search(r"""[$"'\\;]""", each))
 
 
 def _default_entry(machine: Machine) -> BootEntry:
