@@ -26,7 +26,15 @@ def size_of(
         if cohort.traits.outcome in (Outcome.COMPLETE, Outcome.ERRORING)
         and (state.evaluated or cohort.traits.pick is None or not current.has(cohort.traits.pick))
     )
-    return batch_size(compartment.strategy, state, processed=processed, total=population)
+    size = batch_size(compartment.strategy, state, processed=processed, total=population)
+    last = CurrentBatch(current.compartment, current.rollout, current.number - (not state.evaluated))
+    return min(size, state.last_batch_size or size) if _mostly_soaked_twice(cohorts, last) else size
+
+
+def _mostly_soaked_twice(cohorts: Sequence[Cohort], batch: CurrentBatch) -> bool:
+    """Whether more than half of the batch's nodes repeated their soak. The next batch then does not grow (UNA-3)."""
+    own = [each for each in cohorts if each.traits.pick is not None and batch.has(each.traits.pick)]
+    return 2 * sum(len(each.nodes) for each in own if each.traits.soaked_twice) > sum(len(each.nodes) for each in own)
 
 
 def evaluated(

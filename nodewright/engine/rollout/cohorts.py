@@ -62,6 +62,7 @@ class Traits(msgspec.Struct, frozen=True):
     need: Need = Need.NONE
     works_as_new: bool = False
     """The node was new when it started, and still has not served (DRN-2)."""
+    soaked_twice: bool = False
 
     @property
     def was_spared(self) -> bool:
@@ -171,6 +172,7 @@ def _traits(node: NodeFacts, policy: DeploymentPolicySpec | None, busy: Mapping[
         membership=membership_of(node),
         is_canary=_is_canary(node),
         need=_need(node),
+        soaked_twice=node.health is not None and node.health.second_soak,
         works_as_new=node.may_be_new and (node.joined_as_new or (is_unfinished(coming) and coming.new)),
         out_of_service=is_out_of_service(node),
         may_be_new=node.may_be_new and node.outcome is None and not node.joined_as_new,

@@ -1,6 +1,7 @@
 """UNA-3: a blip repeats the soak, and a pattern fails it."""
 
 import asyncio
+from collections import Counter
 
 import pytest
 
@@ -95,3 +96,25 @@ async def test_a_driver_that_causes_one_blip_on_each_node_stops_at_the_fourth_ba
     await fleet.apply([manifest])
 
     assert (len(fleet.reached), fleet.reason("Stalled")) == (reached, stalled)
+
+
+@pytest.mark.slow
+@on_fleet(8)
+async def test_batches_do_not_grow_while_most_of_their_nodes_repeat_the_soak(fleet):
+    """UNA-3."""
+    fleet.on("uncordoned", BLIPS["not Ready"], after=MINUTE)
+    await fleet.apply(gpu_sample(soak="10m", approveAfter=None))
+
+    assert (len(fleet.reached), fleet.reason("Stalled")) == (4, "TooManyFailures")
+
+
+@pytest.mark.slow
+@on_fleet(8)
+async def test_batches_grow_again_after_one_in_which_few_nodes_repeated_the_soak(fleet):
+    """UNA-3."""
+    starts = Counter()
+    fleet.on("uncordoned", BLIPS["not Ready"], fleet.machines[0], fleet.machines[2], after=MINUTE)
+    fleet.on("apply", lambda _: starts.update([len(fleet.unfinished)]))
+    await fleet.apply(gpu_sample(soak="10m", approveAfter=None)[::2])  # without the MaintenancePolicy
+
+    assert (list(starts.values()), fleet.unfinished) == ([1, 1, 2, 4], [])
