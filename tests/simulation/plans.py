@@ -15,7 +15,7 @@ from nodewright.model.snapshot import PlanSettings, Snapshot
 
 EVERY = 7
 """One plan in so many is compared. Comparing all would make a history half again as expensive."""
-_NODE_STATES = (("status", "build", "nodeState"), ("status", "whole", "nodeState"))
+_NODE_STATES = tuple(itertools.product(["status"], ["build", "whole"], ["nodeState", "nodePriority", "nodeOrder"]))
 
 
 class ComparedEngine(Engine):
@@ -55,7 +55,10 @@ class ComparedEngine(Engine):
         fresh = dataclasses.replace(fresh, events=tuple(each for each in cached.events if each.reason in reasons))
         if fresh.wake_at and any(it.wake_at == fresh.wake_at for name, it in fresh.outcomes.items() if name in writing):
             fresh = dataclasses.replace(fresh, wake_at=cached.wake_at)  # the response starts a reconcile
+        is_deferring = bool((cached.deferrals.watched - fresh.deferrals.watched) & writing)
         for path, one, other in _differences(cached, fresh, ()):
+            if is_deferring and path[2:4] == ("conditions", "Waiting"):
+                continue  # only the engine that sent the write knows that it defers a drain
             if not is_in_flight(path, one, other, writing):
                 self._complain(f"cache {path[0]}: {'.'.join(path)} is {one!r:.300} cached, and {other!r:.300} fresh")
 
@@ -66,7 +69,7 @@ def is_in_flight(path: tuple[str, ...], cached: Any, fresh: Any, writing: Set[st
     Such a node keeps the outcome that caused the write, and so its entries in the status, its part in
     `ApplyPackage` and its watch of pods.
     """
-    if path == ("drains",):
+    if path in (("drains",), ("deferrals", "watched")):
         return cached ^ fresh <= writing
     if path[2:4] == ("conditions", "ApplyPackage"):
         return bool(writing)

@@ -130,8 +130,9 @@ class Batch(Slots):
         self.picked: list[str] = []
         self.members, self.refused, self.state = members, refused, state
         self._left = common.left.get(compartment.name, 0)
-        if common.rolls(compartment):  # a place is free once the write that frees it is stored
-            self._left, members.ending = self._left + members.ending + members.releasing, 0
+        members.ending += members.releasing  # a place is free once the write that frees it is stored
+        if common.rolls(compartment):
+            self._left, members.ending = self._left + members.ending, 0
         super().__init__(compartment, common, size, taken=members.slots + self._left, down=members.out_of_service)
         self.shut: Reason | None = None
         """Why the batch accepts no new nodes, as determined before this reconcile selects any."""

@@ -35,7 +35,8 @@ def _is_all_that_is_left(result: PassResult, condition: HoldCondition) -> bool:
     if stalled_reason(result.cr) == condition.reason:
         return _held(result, condition) > 0  # work on other nodes does not end the stall (UNA-9)
     waiting = statuses[Status.WAITING] - result.outcomes.reasons[Code.FAILED_FIRST]  # those wait for the others
-    return not statuses[Status.IN_PROGRESS] and 0 < _held(result, condition) >= waiting
+    stalled = {each.reason: _held(result, each) for each in result.holds if each.type == "Stalled"}
+    return not statuses[Status.IN_PROGRESS] and stalled[condition.reason] > 0 and sum(stalled.values()) >= waiting
 
 
 def _held(result: PassResult, condition: HoldCondition) -> int:

@@ -317,6 +317,7 @@ async def pdb(world: "World", host: Host, seconds: float) -> None:
         world.disturb(each, "pdb")
         each.obstacles["pdb"] = world.record.now
     world.workloads.budget("web", 99)
+    world.blocks_evictions = True
     if await _ends(world, seconds, "the PodDisruptionBudget is deleted"):
         remove_pdbs(world)
 
@@ -341,6 +342,7 @@ async def dns_on_one_node(world: "World", host: Host, seconds: float) -> None:
 
 def remove_pdbs(world: "World") -> None:
     world.workloads.no_budget("web")
+    world.blocks_evictions = False
     world.hand.ask("DELETE", "/apis/policy/v1/namespaces/kube-system/poddisruptionbudgets/dns")
     for each in world.record.nodes():
         if each.obstacles.pop("pdb", None):

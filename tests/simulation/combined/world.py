@@ -101,6 +101,7 @@ class CombinedWorld(World):
         return EPOCH + self.loop.time()
 
     def _prepare(self) -> None:
+        self.blocks_evictions = False
         for name in (NAMESPACE, "work", "kube-system"):
             self.hand.ask("POST", "/api/v1/namespaces", {"metadata": {"name": name}}, "application/json")
         for crd in crds():
@@ -268,6 +269,9 @@ class CombinedWorld(World):
     async def add_node(self) -> None:
         name, rollout = f"n{next(self.node_numbers)}", self.record.rollouts.get(MAIN)
         await self.machines.join(name, is_new=bool(rollout and rollout.manifest.get("runtimeRequired")))
+        if self.blocks_evictions:
+            self.disturb(self.record.hosts[name], "pdb")
+            self.record.hosts[name].obstacles["pdb"] = self.record.now
         self.disturb(self.record.hosts[name], "joining")
         self.machines.furnish(self.record.hosts[name])
 

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from tests.simulation.faults import Armed
 from tests.simulation.ordinary.apps import Apps, app, begin, crash
 from tests.simulation.ordinary.fleet import HOUR, MINUTE, on_fleet
 from tests.simulation.ordinary.manifests import readme
@@ -97,6 +98,33 @@ async def test_a_deferred_node_serves_until_its_pod_can_leave(fleet, spec):
     await fleet.settle()
     assert not fleet.unfinished
     assert not [key for key in fleet.machines[0].node.metadata.annotations if "/wait_" in key]
+
+
+@pytest.mark.parametrize("pacing", ["Batches", "Rolling"])
+@on_fleet(2)
+async def test_a_deferred_node_keeps_its_slot_until_its_uncordon_is_stored(fleet, pacing):
+    """DRN-4, GUA-1."""
+    Apps(fleet, app("one", 0, needs=1))
+    await begin(fleet, drainConfig=DEFER, pacing=pacing, wait=MINUTE)
+    fleet.faults.armed.append(Armed("operator", "PATCH", "n000", 0, 9, "slow", 8.0))
+    for second in range(90):
+        fleet.machines[1].label("tick", str(second))
+        await asyncio.sleep(1)
+        assert any(serving(fleet))
+    assert serving(fleet) == [True, False]
+
+
+@on_fleet(3)
+async def test_two_waits_that_together_hold_every_node_set_stalled(fleet):
+    """GUA-7."""
+    Apps(fleet, app("one", 0, needs=1))
+    for machine, rack in zip(fleet.machines, "abb", strict=True):
+        machine.label("rack", rack)
+    fleet.hand.store("MaintenancePolicy", "racks", {"topology": {"key": "rack", "maxDomains": 2, "together": True}})
+    await begin(fleet, drainConfig=DEFER, wait=MINUTE)
+    assert fleet.reason("Stalled") is None
+    await asyncio.sleep(5 * MINUTE)
+    assert (fleet.reason("Stalled"), fleet.raised["Stalled"]) == ("DrainDeferred", 1)
 
 
 @on_fleet(3)
