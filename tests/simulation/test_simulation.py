@@ -24,6 +24,7 @@ SAMPLE = [name for _, cells in groupby(SCATTERED, key=lambda name: name.split("/
 SHARE = share_of(os.environ)
 ROWS = [list(row) for _, row in groupby(SHARE.among(CELLS), lambda name: name.rpartition("/")[0])]
 PORTIONS = 7
+CASES = expand("case/*")
 
 
 def assert_sound(*arguments: str) -> None:
@@ -40,10 +41,16 @@ def seeds(prefix: str, quick: int, total: int) -> list:
     ] * bool(names)
 
 
-@pytest.mark.parametrize("histories", [["case/*"], SAMPLE], ids=["cases", "cells"])
+@pytest.mark.parametrize("histories", [CASES[::8], SAMPLE], ids=["cases", "cells"])
 def test_the_guarantees_hold_in_a_sample(histories):
     """GUA-1, GUA-2, GUA-3, GUA-4, GUA-5, GUA-6, GUA-7, RBK-4, RBK-6."""
     assert_sound(*histories, "--tell")
+
+
+@pytest.mark.slow
+def test_the_guarantees_hold_in_the_other_cases():
+    """GUA-1 to GUA-7, RBK-4, RBK-6."""
+    assert_sound(*(name for name in CASES if name not in CASES[::8]), "--tell")
 
 
 def test_the_sample_has_every_moment():
@@ -65,19 +72,19 @@ def test_the_guarantees_hold_for_any_combination_of_features(histories):
     assert_sound(*histories, "--tell")
 
 
-@pytest.mark.parametrize("histories", seeds("faults/", 10, SEEDS))
+@pytest.mark.parametrize("histories", seeds("faults/", 5, SEEDS))
 def test_no_fault_breaks_an_invariant_and_every_rollout_ends(histories):
     """Invariants 1 to 4 and 7 to 10; LIF-2, ROL-1, ROL-2, ROL-10, ROL-13, ROL-14, ROL-17, ROL-18, ROL-19."""
     assert_sound(*histories)
 
 
-@pytest.mark.parametrize("histories", seeds("edits/", 4, SEEDS // 5))
+@pytest.mark.parametrize("histories", seeds("edits/", 2, SEEDS // 5))
 def test_edits_in_the_middle_of_a_rollout_end_complete_and_leave_nothing(histories):
     """ROL-6 to ROL-17, LIF-9, CHG-1 to CHG-13, INT-1, INT-3, INT-11, INT-16, RTR-1, RTR-5, CON-5, CON-8, CON-17."""
     assert_sound(*histories)
 
 
-@pytest.mark.parametrize("histories", seeds("migration/", 4, 10))
+@pytest.mark.parametrize("histories", seeds("migration/", 2, 10))
 def test_a_migration_loses_nothing_and_runs_nothing_twice(histories):
     """MIG-3, MIG-4, MIG-5, LIF-2."""
     assert_sound(*histories)
@@ -98,7 +105,13 @@ def test_kept_histories_stay_fixed():
 def test_the_seeds_that_found_a_bug_stay_sound():
     """GUA-1 to GUA-7, INS-7, JOB-15b."""
     assert_sound(
-        *(f"quiet/{seed}" for seed in (375, 7124, 7252, 7262, 7265, 7391, 7482)), "21051", "21057", "21141", "--tell"
+        *(f"quiet/{seed}" for seed in (375, 7124, 7252, 7262, 7265, 7391, 7482)),
+        "21051",
+        "21057",
+        "21141",
+        "22189",
+        "22222",
+        "--tell",
     )
 
 
