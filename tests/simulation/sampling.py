@@ -1,11 +1,11 @@
-"""Which histories the slow tests play: a tenth by NODEWRIGHT_SAMPLE_SEED, or share K of N by NODEWRIGHT_SHARD=K/N."""
+"""What the slow tests play: an eighth by NODEWRIGHT_SAMPLE_SEED, or share K of N by NODEWRIGHT_SHARD=K/N."""
 
 import re
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-SAMPLES = 10
+SAMPLES = 8
 """So many consecutive seeds play everything."""
 
 
