@@ -61,6 +61,17 @@ def test_only_a_host_that_booted_earlier_reboots_and_only_once_whatever_its_cloc
     assert (world.boots, world.cordons, world.reason("Drifted")) == ({"n1": 1, "n2": 1}, {"n1": 1}, None)
 
 
+def test_a_node_that_joins_later_is_left_alone(tmp_path, monkeypatch):
+    """DAY-1"""
+    world = Clocked(tmp_path, monkeypatch, 2)
+    late = world.nodes.pop("n2")
+    world.declare({"bootedAfter": rfc3339(world.now)})
+    world.nodes["n2"], world.booted["n2"] = late, world.now
+    world.wait(600)
+    assert world.statuses() == {"n1": "complete", "n2": "complete"}
+    assert (world.boots, world.cordons) == ({"n1": 1}, {"n1": 1})
+
+
 def test_a_new_time_reboots_again_even_after_a_deletion(tmp_path, monkeypatch):
     """DAY-1"""
     world = Clocked(tmp_path, monkeypatch)
