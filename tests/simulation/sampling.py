@@ -21,6 +21,10 @@ class Share(NamedTuple):
         rows = (list(row) for _, row in groupby(names, lambda name: name.rpartition("/")[0]))
         return [name for number, row in enumerate(rows) for name in row[(self.index + number) % self.of :: self.of]]
 
+    def block_of(self, seeds: Sequence[str]) -> list[str]:
+        """Consecutive seeds, because a seed's remainder selects the kind of its history."""
+        return list(seeds[len(seeds) * self.index // self.of : len(seeds) * (self.index + 1) // self.of])
+
 
 def share_of(environment: Mapping[str, str]) -> Share:
     if not (shard := environment.get("NODEWRIGHT_SHARD")):

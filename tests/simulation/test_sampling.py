@@ -13,8 +13,14 @@ SHARDS = [{"NODEWRIGHT_SAMPLE_SEED": str(7 * k), "NODEWRIGHT_SHARD": f"{k}/8"} f
 
 @pytest.mark.parametrize("runs", [DAYS, SHARDS, [{"NODEWRIGHT_SHARD": "1/1"}]], ids=["days", "shards", "whole"])
 def test_the_runs_together_play_each_history_once(runs):
-    names = [*CELLS, *expand("0-99"), *expand("faults/0-99")]
-    assert sorted(name for each in runs for name in share_of(each).among(names)) == sorted(names)
+    assert sorted(name for each in runs for name in share_of(each).among(CELLS)) == sorted(CELLS)
+    seeds = expand("6-499")
+    assert sorted(name for each in runs for name in share_of(each).block_of(seeds)) == sorted(seeds)
+
+
+@pytest.mark.parametrize("environment", DAYS)
+def test_a_sample_has_every_kind_of_seed(environment):
+    assert {int(seed) % 8 for seed in share_of(environment).block_of(expand("2-99"))} == set(range(8))
 
 
 @pytest.mark.parametrize("environment", DAYS)

@@ -35,7 +35,7 @@ def assert_sound(*arguments: str) -> None:
 def seeds(prefix: str, quick: int, total: int) -> list:
     """The first `quick` seeds, and then this run's share of the others, which is `slow`."""
     first, rest = f"{prefix}0-{quick - 1}", f"{prefix}{quick}-{total - 1}"
-    names = SHARE.among(expand(rest))
+    names = SHARE.block_of(expand(rest))
     return [pytest.param([first], id=first)] + [
         pytest.param(names, id=f"{rest}, {SHARE}", marks=pytest.mark.slow)
     ] * bool(names)
