@@ -53,8 +53,8 @@ def _is_always_edited(real, scope, entry):
 
 
 def _skips_the_soak(real, *arguments):
-    state, deadline = real(*arguments)
-    return (replace(state, phase=Phase.PASSED) if state.phase is Phase.SOAKING else state), deadline
+    state = real(*arguments)
+    return replace(state, phase=Phase.PASSED) if state.phase is Phase.SOAKING else state
 
 
 @contextmanager
