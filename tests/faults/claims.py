@@ -212,6 +212,7 @@ class StateGoesForward:
 
     def _follow_late_reboots(self, moment: Moment, cluster: ClusterState) -> None:
         if moment.kind == "Job" and moment.new is not None and boot_id_on(moment.new):
+            self._late_reboots[f"seen-{claimed(moment.new).run}"] = moment.new  # a new boot ID proves it (UNA-6)
             failed = moment.new.condition("Failed")
             if failed is not None and failed.reason == "DeadlineExceeded":
                 self._late_reboots[claimed(moment.new).run] = moment.new

@@ -46,7 +46,10 @@ class Alarms(Check):
         if not rollout.health or sum(each.gone_at is not None for each in hosts) >= 3:  # OTH-3
             return
         since = max(rollout.edited_at, record.regrouped_at)
-        proven = [it for it, at in self._proven.get(rollout, {}).items() if at > since and it.gone_at is None]
+        passes = self._proven.get(rollout, {})
+        if "osUpdates" in str(rollout.spec):  # a node's second turn is in a round that earns its own tolerance (DAY-3)
+            since = max([since, *(it.changes[rollout.name].started_at for it in passes if rollout.name in it.changes)])
+        proven = [it for it, at in passes.items() if at > since and it.gone_at is None]
         proven = [each for each in proven if each.reported(rollout.name) == "complete"]
         suspects = [
             each

@@ -46,7 +46,10 @@ class Stranding(Check):
             return
         is_closed = all(closed(policies, at) in ("freeze", "window") for at in (record.now, record.horizon(after=60)))
         is_settled = record.known(max(record.policies_edited_at, host.disturbed_at), after=60)
-        if is_closed and is_settled and not (host.held_since or record.excuses("was-busy", host.was_busy)):
+        if not (is_closed and is_settled) or host.held_since or record.excuses("was-busy", host.was_busy):
+            return
+        is_pulling = host.causes("registry", since=host.changes[rollout.name].started_at)
+        if not record.excuses("stage-awaits-image", is_pulling):
             yield f"GUA-6 closing: {host.name} keeps the cordon of {rollout.name} in a closed time, without a stage"
 
     def _grows(self, host: Host) -> Problems:
