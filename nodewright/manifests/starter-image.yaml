@@ -20,7 +20,8 @@ spec:
     count: 2
 
   # Halt if a changed node does not stay Ready. One failure is tolerated for every ten nodes that have passed.
-  # health: {maxFailedPercent: 10}
+  health:
+    maxFailedPercent: 10
 
   # A package is a container image with scripts that run as root on the host.
   # `nodewright package new tuning` creates one.

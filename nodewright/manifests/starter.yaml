@@ -20,7 +20,8 @@ spec:
     count: 2
 
   # Halt if a changed node does not stay Ready. One failure is tolerated for every ten nodes that have passed.
-  # health: {maxFailedPercent: 10}
+  health:
+    maxFailedPercent: 10
 
   # This package declares the state of the host. For a package with its own image, see `nodewright init --image`.
   packages:

@@ -21,6 +21,12 @@ def test_the_first_nodewright_passes_lint_and_completes_in_a_simulation(world):
     assert simulate("-", "--nodes", "2", stdin=text).returncode == 0
 
 
+@pytest.mark.parametrize("command", ["init", "init --image"])
+def test_the_first_nodewright_earns_tolerance(world, command):
+    """UNA-1."""
+    assert objects_in(world.run(command).out, plural="")[0]["spec"]["health"] == {"maxFailedPercent": 10}
+
+
 def test_the_commented_out_fields_are_valid_too(world):
     text = re.sub(r"(?m)^(    +)# (?= *\w+:( \S+)?$)", r"\1", world.run("init").out)
     packages = objects_in(text, plural="")[0]["spec"]["packages"]
