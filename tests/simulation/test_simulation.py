@@ -111,6 +111,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "21141",
         "22189",
         "22222",
+        "23020",
         "--tell",
     )
 

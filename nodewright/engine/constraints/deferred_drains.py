@@ -3,15 +3,19 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from nodewright.engine.constraints.inspections import inspected_at
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.disruption import deferred
 from nodewright.engine.disruption.gate import OPEN
 from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.repairs import is_reachable
 from nodewright.engine.rollout.membership import membership_of
 from nodewright.engine.rollout.predecessors import is_held
 from nodewright.model.blocking_pod import FAILED, MAY_NOT_REPLACE, BlockingPod
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.reason import Code, Reason
+from nodewright.model.snapshot import stalled_reason
 from nodewright.model.times import rfc3339
 from nodewright.model.wait import DeferredDrain
 from nodewright.words import counted, shortened
@@ -45,7 +49,7 @@ def hold(situation: Situation) -> Hold | None:
         nodes=held,
         stops_work=True,
         give_back=returned,
-        conditions=_conditions(held) if held else (),
+        conditions=_conditions(situation, held) if held else (),
         ask_again_at=min(deadlines, default=None),
         deferrals=Deferrals(watched=frozenset(watched)),
     )
@@ -75,8 +79,16 @@ def _retry(scope: Scope, node: str) -> str:
     return f"kubectl annotate node {node} {scope.keys.wait}-"
 
 
-def _conditions(held: Mapping[str, Reason]) -> tuple[HoldCondition, ...]:
+def _may_need_no_drain(node: NodeFacts) -> bool:
+    """Whether an inspection is about to say if the node needs its interrupt at all (INS-7)."""
+    return bool(node.inspected and node.inspected.undecided) and not inspected_at(node) and is_reachable(node)
+
+
+def _conditions(situation: Situation, held: Mapping[str, Reason]) -> tuple[HoldCondition, ...]:
     names, code = sorted(held), Code.DRAIN_DEFERRED.value
     details = "; ".join(f"{name}: {held[name].text}" for name in names[:_SHOWN])
     message = f"{counted(len(names), 'node')} deferred; {details}; unblocks when {held[names[0]].release}"
-    return HoldCondition("Waiting", code, message), HoldCondition("Stalled", code, message, when_idle=True)
+    waiting = HoldCondition("Waiting", code, message)
+    if stalled_reason(situation.snapshot.cr) != code and all(_may_need_no_drain(situation.facts[it]) for it in names):
+        return (waiting,)
+    return waiting, HoldCondition("Stalled", code, message, when_idle=True)
