@@ -112,6 +112,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "22189",
         "22222",
         "23020",
+        "23053",
         "--tell",
     )
 

@@ -63,12 +63,26 @@ class Admission(Check):
         )
         return bool(is_down) and self.record.known(max(host.serving_changed_at, host.disturbed_at))
 
+    def _is_closed(self, domain: list[Host]) -> bool:
+        """UNA-5: only failed nodes are cordoned there, and another has passed. `bad_changes` judges the halt."""
+        cordons = [(host, self.record.rollouts[cr]) for host in domain for cr in host.changes if host.cordoned_by(cr)]
+        return all(
+            rollout.health
+            and host.reported(rollout.name) == "erroring"
+            and any(each.reported(rollout.name) == "complete" for each in domain)
+            and not any(each.reported(rollout.name) == "in_progress" for each in domain)
+            for host, rollout in cordons
+        )
+
     def _domains(self, start: Start, topology: Spec, others: list[Host]) -> Problems:
         record, own = self.record, start.host.labels[topology["key"]]
         worked_on = (each for each in others if any(map(each.cordoned_by, each.changes)) and not each.is_new)
         domains = {
             each.labels[topology["key"]] for each in worked_on if not each.ignored and record.known(each.disturbed_at)
         }
+        if own not in domains and len(domains) >= topology["maxDomains"]:
+            members = {name: [it for it in others if it.labels[topology["key"]] == name] for name in domains}
+            domains = {name for name in domains if not record.excuses("closed-domain", self._is_closed(members[name]))}
         if own not in domains and len(domains) >= topology["maxDomains"]:
             yield f"GUA-2 domains: {start} in {own}, although {', '.join(sorted(domains))} must finish first"
         first = self._domain_started_at.setdefault((start.rollout, start.rollout.revised_at, own), record.now)
