@@ -106,6 +106,8 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     second_soak: bool = False
     cured: bool = False
     """Set in phase `passed` if a check failed before the change, as in a first install (UNA-2)."""
+    capacity: dict[str, str] = {}
+    """The capacity before the change, of each checked resource whose baseline is 0 (GUA-4)."""
 
     @property
     def is_watched(self) -> bool:

@@ -110,7 +110,7 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     proving: dict[str, str] = {}
     """The names, by UID, of the nodes that halted an earlier revision and now try this one first (GUA-3)."""
     content: str = ""
-    """A digest of the images and environment for which `batches` and `approved` count (GUA-5)."""
+    """A digest of the images and environment for which `batches`, `approved` and `passes` count (GUA-5)."""
     superseded: int = 0
     """The rollout during which `content` changed. Its batches start again."""
     approved: dict[str, int] = {}

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from nodewright.engine.constraints import (
+    _common_faults,
     busy_nodes,
     canaries,
     deferred_drains,
@@ -40,6 +41,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     predecessors.hold,
     resetting.hold,
     health.hold,
+    _common_faults.hold,
     other_controllers.hold,
     devices.hold,
     windows.hold,

@@ -178,9 +178,11 @@ def _recording(situation: Situation) -> Reason:
 
 
 def _approval(situation: Situation, review: Review) -> Reason:
+    failed = [each.name for each in sorted(review.record.failed.values(), key=lambda each: -each.number)]
+    warning = f"; failed so far: {shortened(failed, _NAMES_SHOWN)}" if failed else ""
     return Reason(
         Code.APPROVAL_REQUIRED,
-        f"batch {review.record.approval} has finished and needs an approval",
+        f"batch {review.record.approval} has finished and needs an approval{warning}",
         f"the NodeWright has the annotation {keys.APPROVED}={review.record.request}",
         command=f"kubectl nodewright approve {situation.scope.name}",
         approval=review.record.request,

@@ -70,7 +70,7 @@ def _for_content(context: Context, record: HealthRecord, layout: Layout, value: 
         record = spend(replace(record, approved=dict.fromkeys(layout.compartments, upto)), value)
     elif record.content not in ("", context.content):
         rollout = context.cr.published.get("rollout")
-        record = replace(record, batches={}, approved={}, passes=0, superseded=rollout if is_possible(rollout) else 0)
+        record = replace(record, batches={}, approved={}, superseded=rollout if is_possible(rollout) else 0)
         record = spend(record, record.request)
     return replace(record, content=context.content)
 

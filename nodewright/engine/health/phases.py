@@ -222,6 +222,7 @@ def _can_tolerate_more(context: Context, health: Health, nodes: Iterable[NodeFac
     """Whether the passes have earned room for another failure (UNA-1)."""
     record = stored_record(context.cr, context.snapshot.objects)
     states = (it.health for it in nodes if it.complete and it.health and not is_new(it))
+    states = (it for it in states if it.content in ("", context.content))
     passes = sum(it.revision == context.revision and not (it.cordoned or it.unchanged or it.accepted) for it in states)
     earned = passes * health.max_failed_percent // 100
     return record is not None and not record.series and earned > 0 and len(record.counted) < health.max_failed + earned

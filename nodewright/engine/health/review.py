@@ -10,7 +10,7 @@ from nodewright.engine.health.borrowed_baseline import passed_with_less
 from nodewright.engine.health.failures import carried_over, with_failures
 from nodewright.engine.health.phases import Checked
 from nodewright.engine.health.removals import has_lost_too_many
-from nodewright.engine.health.tolerance import in_round, tolerated_nodes, with_completion, with_halt
+from nodewright.engine.health.tolerance import for_content, in_round, tolerated_nodes, with_completion, with_halt
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.review import Review
@@ -41,11 +41,14 @@ def review_rollout(
     recurs = any(each.drift_detection and each.host and each.host.has_recurring_work for each in packages)
     if health.max_failed_percent and recurs and is_possible(rollout):
         record = in_round(record, rollout)
+    record = for_content(record, context.content)
     record, unapproved = with_failures(context, record, facts, layout), dict[str, int]()
     if health.approve_after and isinstance(layout, Layout):
         record, unapproved = with_approvals(context, health, record, cohorts, layout, new)
     else:
         record = replace(record, approval=0, request="")
+        if context.content not in ("", record.content) and not health.approve_after:
+            record = replace(record, content=context.content, batches={}, approved={})
     record = with_halt(health, record, checked, cohorts)
     if has_lost_too_many(context, record, layout):
         record = replace(record, halted=True, provisional=False)

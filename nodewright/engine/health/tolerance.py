@@ -40,18 +40,23 @@ def with_halt(health: Health, record: HealthRecord, checked: Checked, cohorts: C
 
 
 def in_round(record: HealthRecord, rollout: int) -> HealthRecord:
-    """Return the record for a round of recurring work, which earns its own tolerance (DAY-3).
+    """Return the record for a round of recurring work, which earns its own tolerance (DAY-3)."""
+    return record if record.round == rollout else replace(_earning_anew(record), round=rollout)
 
-    The last round's tolerance stays with the failures that used it, so a new round neither starts nor lifts a halt.
-    """
-    if record.round == rollout:
-        return record
+
+def for_content(record: HealthRecord, content: str) -> HealthRecord:
+    """Return the record for these images and environments. An edit of them earns its own tolerance (GUA-5)."""
+    return _earning_anew(record) if content and record.content not in ("", content) else record
+
+
+def _earning_anew(record: HealthRecord) -> HealthRecord:
+    """The tolerance stays with the failures that used it, so this neither starts nor lifts a halt."""
     covered = sorted(record.counted, key=lambda uid: record.failed[uid].number)[: record.tolerance]
     failed = {
         uid: replace(it, tolerated=it.tolerated or uid in covered, started=it.started if record.halted else None)
         for uid, it in record.failed.items()
     }
-    return replace(record, round=rollout, failed=failed, passes=0, tolerance=0)
+    return replace(record, failed=failed, passes=0, tolerance=0)
 
 
 def with_completion(record: HealthRecord, cohorts: Cohorts) -> HealthRecord:

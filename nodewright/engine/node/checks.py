@@ -95,7 +95,10 @@ def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) 
         return _condition(check.condition, facts.node, state)
     if check.allocatable is not None:
         now = facts.node.status.allocatable.get(check.allocatable, "0")
-        return _enough(f"allocatable {check.allocatable}", now, _baseline(check, facts, state))
+        what, before = f"allocatable {check.allocatable}", _baseline(check, facts, state)
+        if before == "0" and 0 < _amount(now) < _amount(capacity := state.capacity.get(check.allocatable, "0")):
+            return _fails(f"{what} is {now}, and the capacity was {capacity} before the change")
+        return _enough(what, now, before)
     if check.devices is not None:
         if snapshot.devices is None or (count := snapshot.devices(check.devices, facts.name)) is None:
             return Result(Verdict.PENDING, f"the ResourceSlices of {check.devices} have not been listed")

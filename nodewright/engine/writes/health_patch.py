@@ -63,12 +63,16 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
         found = {check.counted: count(check.devices, facts.name) for check in health.checks if check.devices}
         now |= {key: str(amount) for key, amount in found.items() if amount is not None}
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
+    # While a device plugin restarts, the kubelet reports nothing as allocatable, but keeps the capacity.
+    unusable = {key for key, amount in now.items() if amount == "0"} - before.baseline.keys()
+    capacity = {key: amount for key, amount in facts.node.status.capacity.items() if key in unusable and amount != "0"}
     has_baseline = facts.health is not None and facts.health.phase is not Phase.PASSED
     is_half_changed = facts.unproven or bool(half_done(context.scope, facts.before.values()))
     is_open = facts.unproven and not has_failed(facts)
     continues = before.phase is Phase.CHANGING and before.revision == context.revision and is_open
     return replace(
         state,
+        capacity=capacity | before.capacity,
         unverified=is_unverified(facts.health, cordoned=facts.own_cordon and facts.node.spec.unschedulable),
         expected=tuple(sorted({*before.expected, *expected_checks(health, facts.node)})),
         content=before.content if continues else context.content,

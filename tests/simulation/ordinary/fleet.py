@@ -80,6 +80,8 @@ class Fleet(World):
         """Those that are true, by type."""
         self.raised = Counter[str]()
         """How often each condition has become true."""
+        self.approved: list[str] = []
+        """The message of each request for approval."""
         self.registry_is_down = False
         self.host: Callable[[Step], Outcome | None] = lambda _step: None
         self.kubectl, self.outside = Kubectl(self), {"events": SILENT, "progress_seconds": MINUTE}
@@ -162,6 +164,7 @@ class Fleet(World):
                 if task.done() and not task.cancelled():
                     task.result()
             if self.reason("Waiting") == "ApprovalRequired":
+                self.approved.append(self.conditions["Waiting"]["message"])
                 await self.kubectl.run(f"kubectl nodewright approve {self.name}")
 
     # --- what it sees

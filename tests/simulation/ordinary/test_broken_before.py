@@ -152,3 +152,34 @@ async def test_a_tolerated_failure_keeps_its_rack_open_only_if_no_node_there_has
     await fleet.apply(gpu_sample(budget=6, maxFailed=3) + policy(topology={"key": "rack", "maxDomains": 1}))
 
     assert len(fleet.reached) == reached
+
+
+@pytest.mark.parametrize(("gpus", "reached"), [(7, 1), pytest.param(8, 3, marks=pytest.mark.slow)])
+@on_fleet(3)
+async def test_a_device_plugin_that_restarts_as_the_canary_starts_hides_no_lost_gpu(fleet, gpus, reached):
+    """GUA-4, UNA-2."""
+    for each in fleet.machines:
+        each.gpus(0)
+        fleet.loop.call_later(40, each.gpus, 8)
+    fleet.on("booted", lambda it: it.gpus(gpus))
+    await fleet.apply(gpu_sample())
+
+    assert (len(fleet.reached), fleet.reason("Stalled")) == (reached, None if gpus == 8 else "TooManyFailures")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["no plugin", "no GPU"])
+@on_fleet(8)
+async def test_a_fault_on_most_nodes_cordons_few_and_the_rollout_ends_once_it_is_gone(fleet, fault):
+    """UNA-2."""
+    broken = fleet.machines[1:]
+    for each in broken:
+        each.gpus(0) if fault == "no GPU" else each.remove_plugin()
+    await fleet.apply([each for each in gpu_sample() if each["kind"] != "MaintenancePolicy"])
+    assert (len(fleet.reached), fleet.reason("Stalled")) == (3, "AlreadyUnhealthy")
+    assert "already unhealthy" in (await fleet.explain(broken[-1]))["why"]
+
+    for each in broken:
+        each.gpus(8) if fault == "no GPU" else each.start_plugin()
+    await fleet.settle()
+    assert (fleet.unfinished, fleet.raised["RolloutStopped"]) == ([], 0)

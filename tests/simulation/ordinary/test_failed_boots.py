@@ -111,3 +111,31 @@ async def test_a_machine_that_dies_at_any_other_moment_holds_no_other_node_eithe
 
     assert fleet.unfinished == [dead]
     assert fleet.raised["Stalled"] <= 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("approvals", [None, [1]])
+@pytest.mark.parametrize("is_bad", [True, False])
+@on_fleet(9)
+async def test_another_image_earns_its_own_tolerance_and_keeps_what_was_tolerated(fleet, is_bad, approvals):
+    """UNA-1, GUA-5."""
+    earlier, later = fleet.machines[:6], fleet.machines[6:]
+    fleet.on("uncordoned", lambda it: it.gpus(7), earlier[3], *later * is_bad, after=60)
+    for each in later:
+        each.taint("later")
+    await fleet.apply(gpu_sample(budget=1, maxFailedPercent=50, approveAfter=approvals, soak="5m"))
+    await fleet.edit(image="mirror.example/driver")
+    for each in later:
+        each.taint("later", None)
+    await fleet.settle()
+
+    assert (len(fleet.reached), "RolloutStopped" in fleet.conditions) == (1 if is_bad else 3, is_bad)
+
+
+@on_fleet(3)
+async def test_a_request_for_approval_names_the_tolerated_failures(fleet):
+    """UNA-1, HLT-9."""
+    never_boot(fleet.machines[:1])
+    await fleet.apply(gpu_sample(budget=2, maxFailed=1))
+
+    assert any("needs an approval; failed so far: n000" in each for each in fleet.approved)
