@@ -113,6 +113,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "22222",
         "23020",
         "23053",
+        "23268",
         "--tell",
     )
 

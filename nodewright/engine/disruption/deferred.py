@@ -12,6 +12,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import seconds
 from nodewright.model.blocking_pod import EMPTY_DIR, PDB, RECREATED, TIMED_OUT, BlockingPod
+from nodewright.model.health import Phase
 from nodewright.model.objects import Node, WorkloadPod, owner_uid
 from nodewright.model.snapshot import Snapshot
 from nodewright.model.texts import shorten
@@ -26,7 +27,16 @@ _OF_THE_WORKLOAD: Final = (PDB, RECREATED, EMPTY_DIR)
 
 def may_defer(scope: Scope, facts: NodeFacts) -> bool:
     """Whether the node has a drain ahead, and could still return to service from it."""
-    return scope.spec.drain_config.defers and is_disruptive(scope, facts) and not has_begun_disruption(scope, facts)
+    if not scope.spec.drain_config.defers:
+        return False
+    if facts.health is not None and facts.health.phase is Phase.CHANGING and facts.change.ran:
+        return False  # the change would serve unchecked, and go on to the next node (GUA-4)
+    return is_disruptive(scope, facts) and not has_begun_disruption(scope, facts)
+
+
+def stays_unchanged(scope: Scope, facts: NodeFacts) -> bool:
+    """Whether stages that need no drain wait for it too, so that the node can still be deferred."""
+    return scope.spec.health is not None and may_defer(scope, facts)
 
 
 def stored(scope: Scope, node: Node) -> DeferredDrain | None:

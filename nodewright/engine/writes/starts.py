@@ -9,6 +9,7 @@ import msgspec
 from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType, Package
 from nodewright.engine.disruption.cordon import takes
+from nodewright.engine.disruption.deferred import stays_unchanged
 from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.disruption.drain_reason import why_drain, with_taint_hint
 from nodewright.engine.disruption.gate import Gate
@@ -75,7 +76,7 @@ def plan_starts(context: Context, facts: NodeFacts, decision: Decision, gate: Ga
         return starts
     order = decision.pick or facts.pick
     number = order.order if order is not None else 0
-    gated = {package.name for package in behind}
+    gated = {package.name for package in (facts.startable if behind and stays_unchanged(scope, facts) else behind)}
     for package in facts.startable:
         if _has_just_been_interrupted(facts, package):
             recorded = until_next_pass(

@@ -114,6 +114,22 @@ async def test_a_deferred_node_keeps_its_slot_until_its_uncordon_is_stored(fleet
     assert serving(fleet) == [True, False]
 
 
+@pytest.mark.parametrize("is_first", [False, pytest.param(True, marks=pytest.mark.slow)])
+@on_fleet(3)
+async def test_deferrals_do_not_spread_an_unchecked_package_that_needs_no_drain(fleet, is_first):
+    """DRN-4, GUA-1, GUA-4."""
+    apps, plain = Apps(fleet, app("one", 0, 1, 2, needs=3)), {"version": "1.0.0", "image": "registry.example/os"}
+    reboots = {**plain, "interrupt": {"type": "reboot"}, "dependsOn": {"plain": "1.0.0"} if is_first else {}}
+    await begin(fleet, drainConfig=DEFER, health={}, packages={"os": reboots, "plain": plain}, wait=30 * MINUTE)
+    assert (len(fleet.reached), serving(fleet)) == (is_first, [not is_first, True, True])
+    assert fleet.reason("Stalled") == ("StageFailed" if is_first else "DrainDeferred")
+    apps.remove_budget("one")
+    if is_first:
+        fleet.hand.ask("DELETE", "/api/v1/namespaces/default/pods/one-0")  # INT-9: the eviction is not retried
+    await fleet.settle()
+    assert not fleet.unfinished
+
+
 @on_fleet(3)
 async def test_two_waits_that_together_hold_every_node_set_stalled(fleet):
     """GUA-7."""
