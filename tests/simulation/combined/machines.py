@@ -318,6 +318,8 @@ class Machines(Ledger):
     def _sicken(self, host: Host, ailment: str) -> None:
         if ailment != "gpus" or not self._has(host.name, "cpu-only"):
             self._world.note(f"the driver breaks the {ailment} of {host.name}")
+            if ailment == "gpus" and ailment not in host.ailments:
+                host.lost_gpu_at_rest = not host.changes
             host.disturbances["harm"] = host.ailments[ailment] = self._record.now
             self._world.loop.call_soon(self._report, host)
 

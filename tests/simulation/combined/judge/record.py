@@ -115,6 +115,8 @@ class Host:
     changes: dict[str, Change] = field(default_factory=dict)
     ailments: dict[str, float] = field(default_factory=dict)
     """What is wrong and since when, by the name of the health check that can detect it."""
+    lost_gpu_at_rest: bool = False
+    """Its ailment `gpus` began between two changes, so the next baseline is lower."""
     obstacles: dict[str, float] = field(default_factory=dict)
     """Since when `busy`, `pdb`, `hook` or `pull` has stood in the way of a change."""
     drift: set[str] = field(default_factory=set)
