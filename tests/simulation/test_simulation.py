@@ -114,6 +114,9 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "23020",
         "23053",
         "23268",
+        "24103",
+        "24139",
+        "24233",
         "--tell",
     )
 

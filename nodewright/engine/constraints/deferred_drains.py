@@ -9,18 +9,20 @@ from nodewright.engine.disruption import deferred
 from nodewright.engine.disruption.gate import OPEN
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.repairs import is_reachable
 from nodewright.engine.rollout.membership import membership_of
 from nodewright.engine.rollout.predecessors import is_held
 from nodewright.model.blocking_pod import FAILED, MAY_NOT_REPLACE, BlockingPod
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.reason import Code, Reason
-from nodewright.model.snapshot import stalled_reason
+from nodewright.model.snapshot import Snapshot, stalled_reason
 from nodewright.model.times import rfc3339
 from nodewright.model.wait import DeferredDrain
 from nodewright.words import counted, shortened
 
 _SHOWN: Final = 5
+_TERMINATION_SLACK: Final = 300.0
 
 
 def hold(situation: Situation) -> Hold | None:
@@ -28,7 +30,7 @@ def hold(situation: Situation) -> Hold | None:
     scope, snapshot = situation.scope, situation.snapshot
     if not scope.spec.drain_config.defers or is_held(snapshot.cr):
         return None
-    held, returned, watched, deadlines = {}, {}, set(), []
+    held, returned, watched, deadlines, hopeful = {}, {}, set(), [], set()
     for name, node in situation.facts.items():
         drain = situation.gates.get(name, OPEN).drain
         latest = drain.deferral if drain is not None else None
@@ -37,7 +39,8 @@ def hold(situation: Situation) -> Hold | None:
             continue
         watched.add(name)
         if latest is not None:
-            held[name] = returned[name] = _blocked(scope, name, [each.pod for each in latest.obstacles])
+            pods = [each.pod for each in latest.obstacles]
+            held[name] = returned[name] = _blocked(scope, name, pods)
         elif membership_of(node).may_continue:
             continue
         elif pods := deferred.still_blocking(record, name, snapshot):
@@ -45,11 +48,17 @@ def hold(situation: Situation) -> Hold | None:
         elif situation.now < deferred.paused_until(record):
             held[name] = _paused(scope, name, record)
             deadlines.append(deferred.paused_until(record))
+        if record.count == 1 and situation.now < (end := _gone_by(snapshot, name, pods)):
+            hopeful.add(name)
+            deadlines.append(end)
+        elif _may_need_no_drain(node):
+            hopeful.add(name)
+    stalls = not held.keys() <= hopeful or stalled_reason(snapshot.cr) == Code.DRAIN_DEFERRED
     return Hold(
         nodes=held,
         stops_work=True,
         give_back=returned,
-        conditions=_conditions(situation, held) if held else (),
+        conditions=_conditions(held, stalls=stalls) if held else (),
         ask_again_at=min(deadlines, default=None),
         deferrals=Deferrals(watched=frozenset(watched)),
     )
@@ -84,11 +93,16 @@ def _may_need_no_drain(node: NodeFacts) -> bool:
     return bool(node.inspected and node.inspected.undecided) and not inspected_at(node) and is_reachable(node)
 
 
-def _conditions(situation: Situation, held: Mapping[str, Reason]) -> tuple[HoldCondition, ...]:
+def _gone_by(snapshot: Snapshot, node: str, pods: Sequence[BlockingPod]) -> float:
+    """Return when the pods should have left, or 0 unless all of them are terminating."""
+    ends = {each.key: each.metadata.deletion_timestamp for each in snapshot.objects.workload_pods(node) or ()}
+    times = [ends.get(each.key) or "" for each in pods]
+    return seconds(max(times)) + _TERMINATION_SLACK if times and all(times) else 0.0
+
+
+def _conditions(held: Mapping[str, Reason], *, stalls: bool) -> tuple[HoldCondition, ...]:
     names, code = sorted(held), Code.DRAIN_DEFERRED.value
     details = "; ".join(f"{name}: {held[name].text}" for name in names[:_SHOWN])
     message = f"{counted(len(names), 'node')} deferred; {details}; unblocks when {held[names[0]].release}"
     waiting = HoldCondition("Waiting", code, message)
-    if stalled_reason(situation.snapshot.cr) != code and all(_may_need_no_drain(situation.facts[it]) for it in names):
-        return (waiting,)
-    return waiting, HoldCondition("Stalled", code, message, when_idle=True)
+    return (waiting, HoldCondition("Stalled", code, message, when_idle=True)) if stalls else (waiting,)

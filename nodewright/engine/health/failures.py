@@ -11,6 +11,7 @@ from nodewright.engine.health.removals import (
     may_vanish,
     observed,
     origin_of,
+    was_already_leaving,
     with_losses,
 )
 from nodewright.engine.health.returns import machine_of, with_returns_recorded
@@ -173,6 +174,8 @@ def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> tuple
             entry = UnprovenNode(failed.name, machine=failed.machine, origin=failed.origin)
         elif (entry := record.unproven[uid]).withdrawn and context.scope.rolls_back:
             pass
+        elif not entry.noticed and was_already_leaving(context, uid):
+            lost.append(entry)
         elif has_failed_by_removal(context, uid, entry) or (
             (vanished := has_vanished(context, uid, entry)) and not may_vanish(context, record, facts.values())
         ):

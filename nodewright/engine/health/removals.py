@@ -14,12 +14,13 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.writes.context import Context
+from nodewright.model.change import Change
 from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.health import NodeHealth, Phase, health_of
 from nodewright.model.health_record import HealthRecord, Origin, UnprovenNode
-from nodewright.model.neighbours import is_reclaimed, is_taken_out
+from nodewright.model.neighbours import is_cordoned_by_others, is_reclaimed, is_taken_out
 from nodewright.model.objects import Node
-from nodewright.model.pick import DEFAULT_COMPARTMENT
+from nodewright.model.pick import DEFAULT_COMPARTMENT, pick_of
 from nodewright.model.reason import Reason
 
 MOST_LOST: Final = 3
@@ -57,6 +58,16 @@ def has_failed_by_removal(context: Context, uid: str, entry: UnprovenNode) -> bo
     if not context.scope.neighbours.has_notice(last):
         return _was_sick(context, last, entry)
     return observed(context, last, health_of(context.cr.name, last), entry).sick
+
+
+def was_already_leaving(context: Context, uid: str) -> bool:
+    """Whether a deleted node began its stages under another's cordon, and stopped in one without a sign (UNA-4)."""
+    if (last := context.snapshot.deleted_nodes.get(uid)) is None or not is_cordoned_by_others(last):
+        return False
+    state, change = health_of(context.cr.name, last), Change.of(pick_of(context.cr.name, last))
+    if state is None or state.phase is not Phase.CHANGING or not change.disrupted or change.reboot is not None:
+        return False
+    return not is_ready(last) and not has_sign(context.scope, last, state)
 
 
 def has_vanished(context: Context, uid: str, entry: UnprovenNode) -> bool:

@@ -130,6 +130,18 @@ async def test_deferrals_do_not_spread_an_unchecked_package_that_needs_no_drain(
     assert not fleet.unfinished
 
 
+@on_fleet(1)
+async def test_a_terminating_pod_sets_stalled_only_once_it_is_overdue(fleet):
+    """DRN-4, UNA-9."""
+    Apps(fleet, app("one", 0))
+    await asyncio.sleep(10)
+    await fleet.kubelets.down("n000", mark_unknown=False)
+    await begin(fleet, drainConfig=DEFER, wait=4 * MINUTE)
+    assert (fleet.reason("Waiting"), fleet.raised["Stalled"]) == ("DrainDeferred", 0)
+    await asyncio.sleep(2 * MINUTE)
+    assert fleet.reason("Stalled") == "DrainDeferred"
+
+
 @on_fleet(3)
 async def test_two_waits_that_together_hold_every_node_set_stalled(fleet):
     """GUA-7."""

@@ -178,3 +178,33 @@ async def test_one_bad_new_node_keeps_a_completed_driver_from_no_later_node(flee
     await fleet.settle()
 
     assert (bad.serves, good.serves, good.version, fleet.raised["RolledBack"]) == (False, True, "600.0.0", 0)
+
+
+@pytest.mark.parametrize("sign", [None, pytest.param("a condition", marks=pytest.mark.slow)])
+@on_fleet(3)
+async def test_a_node_that_its_provider_cordoned_before_its_turn_may_stop_during_a_stage(fleet, sign):
+    """UNA-4."""
+    old = fleet.machines[0]
+    old.cordon()
+    if sign:
+        fleet.on("config", SIGNS[sign], old)
+    fleet.on("config", Machine.stop, old, after=5)
+    fleet.on("config", Machine.delete, old, after=MINUTE)
+    await fleet.apply(gpu_sample(budget=1, soak=None))
+
+    assert (old.status, fleet.raised["RolloutStopped"]) == ("gone", bool(sign))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("cordoned", "reached"), [("before", 3), ("after", 1)])
+@pytest.mark.parametrize("interrupt", [{"type": "reboot"}, None])
+@on_fleet(6)
+async def test_a_package_that_kills_cordoned_nodes_in_a_stage_stops_early(fleet, cordoned, reached, interrupt):
+    """UNA-4, OTH-3."""
+    for each in fleet.machines * (cordoned == "before"):
+        each.cordon()
+    for after, action in ((5, Machine.stop), (30, Machine.cordon), (90, Machine.delete)):
+        fleet.on("config", action, after=after)
+    await fleet.apply(sample("gpu-driver", packages={"driver": {"interrupt": interrupt}}))
+
+    assert (len(fleet.reached) <= reached, fleet.reason("Stalled")) == (True, "TooManyFailures")
