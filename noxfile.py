@@ -156,7 +156,8 @@ def simulation_short(session: nox.Session) -> None:
 @nox.session(name="simulation-long")
 def simulation_long(session: nox.Session) -> None:
     """A sample of the tables and seeds, or share K of all with NODEWRIGHT_SHARD=K/N; and the planted bugs."""
-    _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "slow", NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
+    patience = "--timeout=7200"  # in the background of `make test-all`, it gets little of the CPU
+    _pytest(session, ["tests/simulation"], *_SPREAD, patience, "-m", "slow", NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
 
 
 @nox.session
