@@ -30,7 +30,7 @@ def lay_out(head: Row, rows: Sequence[Row], *, width: int | None, headers: bool 
         if widths := _narrowed(shown, rows, width, gap):
             return [line for row in (*shown, *rows) for line in _wrapped(row, widths, gap, is_head=row is head)]
     if widths := _narrowed([row[1:] for row in shown], [row[1:] for row in rows], width - len(_INDENT), _NARROW_GAP):
-        return [line for row in (*shown, *rows) for line in _below_first(row, widths, is_head=row is head)]
+        return [line for row in (*shown, *rows) for line in _below_first(row, widths, width, is_head=row is head)]
     return [line for row in rows for line in _fields(head, row, width)][1:]
 
 
@@ -78,9 +78,9 @@ def _wrapped(row: Row, widths: Sequence[int], gap: int, *, is_head: bool) -> Ite
         yield _line(cells, widths, gap)
 
 
-def _below_first(row: Row, widths: Sequence[int], *, is_head: bool) -> Iterator[list[str]]:
+def _below_first(row: Row, widths: Sequence[int], width: int, *, is_head: bool) -> Iterator[list[str]]:
     """Put the first cell, usually a long node name, on its own line, and indent the other cells below it."""
-    yield [row[0]]
+    yield from ([part] for part in _wrap(row[0], max(width, _NARROWEST_SENTENCE)))
     for line in _wrapped(row[1:], widths, _NARROW_GAP, is_head=is_head):
         yield [_INDENT, *line]
 

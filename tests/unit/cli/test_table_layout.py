@@ -1,7 +1,7 @@
 """Tables fit a terminal of 80 columns and lose nothing (CLI-22)."""
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from nodewright.cli.output import printer
@@ -13,6 +13,7 @@ CELL = st.lists(st.text("abc-./", min_size=1, max_size=70), min_size=1, max_size
 TABLE = st.integers(1, 9).flatmap(lambda n: st.lists(st.lists(CELL, min_size=n, max_size=n), min_size=1, max_size=3))
 
 
+@example([[" ".join("a" * size for size in (1, 23, 26, 28)), *"aaaa", "a" * 11]], True)
 @given(TABLE, st.booleans())
 def test_any_table_fits_and_keeps_every_word_whole(rows, headers):
     head = [f"LONG-HEADING-{number}" for number in range(len(rows[0]))]
