@@ -183,3 +183,25 @@ async def test_a_fault_on_most_nodes_cordons_few_and_the_rollout_ends_once_it_is
         each.gpus(8) if fault == "no GPU" else each.start_plugin()
     await fleet.settle()
     assert (fleet.unfinished, fleet.raised["RolloutStopped"]) == ([], 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("noise", ["dead node", "blip", "crash"])
+@on_fleet(6)
+async def test_noise_neither_lifts_nor_prolongs_the_wait_for_a_common_fault(fleet, noise):
+    """UNA-2."""
+    broken = fleet.machines[1:]
+    for each in broken:
+        each.remove_plugin()
+    await fleet.apply([each for each in gpu_sample() if each["kind"] != "MaintenancePolicy"])
+    if noise == "crash":
+        fleet.kill(fleet.processes[0], 5)
+    else:
+        await (broken[0].blip(120) if noise == "blip" else broken[0].stop())
+    await fleet.settle(300)
+    assert len(fleet.reached) == 3
+
+    for each in broken:
+        each.start_plugin()
+    await fleet.settle()
+    assert fleet.unfinished == broken[: noise == "dead node"]
