@@ -51,7 +51,7 @@ def hold(situation: Situation) -> Hold | None:
         if record.count == 1 and situation.now < (end := _gone_by(snapshot, name, pods)):
             hopeful.add(name)
             deadlines.append(end)
-        elif _may_need_no_drain(node):
+        elif snapshot.objects.workload_pods(name) is None or _may_need_no_drain(node):  # a new leader lists them first
             hopeful.add(name)
     stalls = not held.keys() <= hopeful or stalled_reason(snapshot.cr) == Code.DRAIN_DEFERRED
     return Hold(

@@ -130,9 +130,12 @@ async def test_deferrals_do_not_spread_an_unchecked_package_that_needs_no_drain(
     assert not fleet.unfinished
 
 
+@pytest.mark.parametrize("restarts", [False, True])
 @on_fleet(1)
-async def test_a_terminating_pod_sets_stalled_only_once_it_is_overdue(fleet):
+async def test_a_terminating_pod_sets_stalled_only_once_it_is_overdue(fleet, restarts):
     """DRN-4, UNA-9."""
+    if restarts:
+        fleet.loop.call_later(200, crash, fleet)
     Apps(fleet, app("one", 0))
     await asyncio.sleep(10)
     await fleet.kubelets.down("n000", mark_unknown=False)
