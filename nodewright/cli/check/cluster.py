@@ -87,11 +87,12 @@ async def permissions(target: Installation) -> Result:
 
     async def is_allowed(attributes: kubernetes.V1ResourceAttributes) -> bool:
         async with slots:
-            return await target.allows(attributes)
+            return await target.allows(attributes, api)
 
     needed = list(_needed_permissions(target))
-    allowed = [await is_allowed(needed[0])]  # if reviews are forbidden, fail after one request
-    allowed += await asyncio.gather(*map(is_allowed, needed[1:]))
+    async with target.api() as api:
+        allowed = [await is_allowed(needed[0])]  # if reviews are forbidden, fail after one request
+        allowed += await asyncio.gather(*map(is_allowed, needed[1:]))
     denied = [_describe(each) for each, granted in zip(needed, allowed, strict=True) if not granted]
     if denied:
         message = f"service account {account} may not {shortened(list(dict.fromkeys(denied)), _SHOWN)}"

@@ -1,6 +1,7 @@
 """The types that all installation checks share: `Installation` is their input, and `Result` is their output."""
 
 import shlex
+from contextlib import nullcontext
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -62,12 +63,15 @@ class Installation:
         """The name of the operator's service account."""
         return str(self.pod_spec.get("serviceAccountName", "nodewright-operator"))
 
-    async def allows(self, attributes: kubernetes.V1ResourceAttributes) -> bool:
-        """Ask the API server whether the operator's service account has this permission."""
+    async def allows(self, attributes: kubernetes.V1ResourceAttributes, shared: TypedClient | None = None) -> bool:
+        """Ask the API server whether the operator's service account has this permission.
+
+        For many requests, pass a `shared` client: each new one loads the system's CA certificates.
+        """
         user = f"system:serviceaccount:{self.namespace}:{self.account}"
         groups = ["system:serviceaccounts", f"system:serviceaccounts:{self.namespace}", "system:authenticated"]
         spec = kubernetes.V1SubjectAccessReviewSpec(user=user, groups=groups, resource_attributes=attributes)
-        async with self.api() as api:
+        async with self.api() if shared is None else nullcontext(shared) as api:
             reviews = kubernetes.AuthorizationV1Api(api)
             review = await reviews.create_subject_access_review(kubernetes.V1SubjectAccessReview(spec=spec))
         return bool(review.status.allowed)
