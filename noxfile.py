@@ -62,6 +62,8 @@ def _report(session: nox.Session) -> Path:
 def _pytest(session: nox.Session, paths: Sequence[str], *options: str, **env: str) -> None:
     """Run pytest. Arguments after `--` are added to the options; test paths among them replace `paths`."""
     chosen = [] if any(each.startswith("tests") for each in session.posargs) else paths
+    if seed := os.environ.get("NODEWRIGHT_SAMPLE_SEED"):
+        options = (f"--hypothesis-seed={seed}", *options)
     _python(session, "pytest", f"--junitxml={_report(session)}", *options, *session.posargs, *chosen, **env)
 
 
