@@ -9,6 +9,7 @@ spec:
       example.com/nodewright: enabled
   priority: 1000 # other NodeWrights do not wait for this one
   interruptionBudget: {percent: 10}
+  drainConfig: {timeout: 30m, onTimeout: Defer} # a node that cannot be drained goes last
   health: {stableFor: 1m, maxFailedPercent: 10}
   packages:
     reboot:

@@ -8,6 +8,7 @@ spec:
     matchLabels: {example.com/nodewright: enabled}
   priority: 1000 # other NodeWrights do not wait for this one
   interruptionBudget: {percent: 10}
+  drainConfig: {timeout: 30m, onTimeout: Defer} # a node that cannot be drained goes last
   health: {soak: 10m, maxFailedPercent: 10}
   packages:
     updates:

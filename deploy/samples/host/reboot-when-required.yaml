@@ -1,4 +1,4 @@
-# Reboots the nodes whose operating system asks for it, one at a time. Add a MaintenancePolicy for windows.
+# Reboots the nodes whose operating system asks for it, 10% at a time. Add a MaintenancePolicy for windows.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
 metadata:
@@ -8,6 +8,7 @@ spec:
     matchLabels:
       example.com/nodewright: enabled
   interruptionBudget: {percent: 10}
+  drainConfig: {timeout: 30m, onTimeout: Defer} # a node that cannot be drained goes last
   health: {stableFor: 1m, maxFailedPercent: 10}
   packages:
     os-updates:

@@ -127,3 +127,15 @@ def test_two_dns_replicas_are_not_rebooted_together(manifest: str) -> None:
     (held,) = json.loads(done.stdout)["budgets"]
     assert (held["name"], len(held["nodes"]), held["stillHolds"]) == ("kube-system/web", 1, [])
     assert held["longestSeconds"] > 60
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recipe", ["everyday/security-updates", "everyday/max-uptime", "host/reboot-when-required"])
+def test_a_recurring_recipe_continues_past_nodes_that_cannot_be_drained(recipe, tmp_path):
+    """DRN-4, DAY-3."""
+    (pods := tmp_path / "pods.json").write_text(workloads(least=2))
+    sample = Path(__file__).parents[3] / f"deploy/samples/{recipe}.yaml"
+    done = simulate(str(sample), "--nodes=4", f"--pods-from={pods}", "--fail=:drift=7200", "-ojson")
+    (rollout,) = json.loads(done.stdout)["nodewrights"]
+    assert {status: count for status, count in rollout["nodes"].items() if count} == {"complete": 2, "waiting": 2}
+    assert sum(each["succeeded"] for each in rollout["stages"] if each["stage"] == "post-interrupt") >= 2
