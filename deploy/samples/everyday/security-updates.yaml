@@ -1,8 +1,7 @@
 # Security updates on Saturday nights. A node without any stays in service.
 apiVersion: nodewright.nvidia.com/v1alpha1
 kind: NodeWright
-metadata:
-  name: security-updates
+metadata: {name: security-updates}
 spec:
   nodeSelectors:
     matchLabels: {example.com/nodewright: enabled}
