@@ -205,3 +205,24 @@ async def test_noise_neither_lifts_nor_prolongs_the_wait_for_a_common_fault(flee
         each.start_plugin()
     await fleet.settle()
     assert fleet.unfinished == broken[: noise == "dead node"]
+
+
+@pytest.mark.slow
+@on_fleet(6)
+async def test_a_freeze_outlasts_the_wait_for_a_common_fault_and_then_the_rollout_ends(fleet):
+    """UNA-2, GUA-2."""
+    broken = fleet.machines[1:]
+    for each in broken:
+        each.remove_plugin()
+    await fleet.apply([each for each in gpu_sample() if each["kind"] != "MaintenancePolicy"])
+    freeze = {"name": "always", "from": "2000-01-01T00:00:00Z", "until": "2100-01-01T00:00:00Z"}
+    fleet.hand.store("MaintenancePolicy", "freeze", {"freezes": [freeze]})
+    await fleet.settle(60)
+    for each in broken:
+        each.start_plugin()
+    await fleet.settle()
+    assert (len(fleet.reached), len(fleet.unfinished)) == (3, 3)
+
+    fleet.hand.store("MaintenancePolicy", "freeze", {"freezes": [freeze | {"until": "2000-01-02T00:00:00Z"}]})
+    await fleet.settle()
+    assert (fleet.unfinished, fleet.raised["RolloutStopped"]) == ([], 0)
