@@ -844,12 +844,22 @@ spec:
                                 type: string
                               x-kubernetes-list-type: atomic
                             include:
-                              description: Packages of Kubernetes, the container runtime and the GPU driver to update. They
-                                are left out otherwise. A name may contain * and ?.
+                              description: 'Packages to update that are withheld by default: those of Kubernetes, the container
+                                runtime and drivers, and those whose source has no security data. A name may contain * and
+                                ?.'
                               type: array
                               items:
                                 type: string
                               x-kubernetes-list-type: atomic
+                            keepKernels:
+                              description: How many kernels stay, including a new one. The oldest automatically installed
+                                ones are removed before an install. The running kernel and the fallback always stay.
+                              type: integer
+                              minimum: 2
+                            live:
+                              description: 'Install without a drain if no update concerns the boot, a running service or a
+                                file in use. Needs interruptPolicy: IfNeeded.'
+                              type: boolean
                         kernelModules:
                           description: Kernel modules to load or block.
                           type: array

@@ -52,10 +52,8 @@ def _update_warnings(package: Package, host: Host, path: str) -> Iterator[Fault]
     if host.os_updates is not None and package.interrupt is None:
         message = "installs beside workloads, and a new kernel never starts; add interrupt: {type: reboot}"
         yield Fault(child(path, "osUpdates"), None, message)
-    if host.os_updates is not None and package.revert_after_seconds:
-        yield Fault(
-            child(path, "osUpdates"), None, "is not undone by revertAfter or a rollback; use health with a soak"
-        )
+    elif host.os_updates is not None and host.os_updates.live and not package.interrupts_if_needed:
+        yield Fault(child(path, "osUpdates", "live"), None, "has no effect; set interruptPolicy: IfNeeded")
 
 
 def _reboots(host: Host) -> dict[str, str]:

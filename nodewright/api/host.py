@@ -79,8 +79,19 @@ class OsUpdates(Model):
     exclude: tuple[str, ...] = Field(default=(), description="Packages to leave out. A name may contain * and ?.")
     include: tuple[str, ...] = Field(
         default=(),
-        description="Packages of Kubernetes, the container runtime and the GPU driver to update. They are left out "
-        "otherwise. A name may contain * and ?.",
+        description="Packages to update that are withheld by default: those of Kubernetes, the container runtime and "
+        "drivers, and those whose source has no security data. A name may contain * and ?.",
+    )
+    keep_kernels: int | None = Field(
+        default=None,
+        description="How many kernels stay, including a new one. The oldest automatically installed ones are removed "
+        "before an install. The running kernel and the fallback always stay.",
+        json_schema_extra={"minimum": 2},
+    )
+    live: bool | None = Field(
+        default=None,
+        description="Install without a drain if no update concerns the boot, a running service or a file in use. "
+        "Needs interruptPolicy: IfNeeded.",
     )
 
 
@@ -292,7 +303,8 @@ class Host(Model):
         fields: dict[str, Any] = {}
         if (updates := self.os_updates) is not None:
             lists = {"exclude": sorted(set(updates.exclude)), "include": sorted(set(updates.include))}
-            fields["osUpdates"] = {"scope": updates.scope.value, **{name: its for name, its in lists.items() if its}}
+            given = {"scope": updates.scope.value, **lists, "keepKernels": updates.keep_kernels, "live": updates.live}
+            fields["osUpdates"] = {name: value for name, value in given.items() if value}
         if (instant := parse_instant(self.booted_after or "")) is not None:
             fields["bootedAfter"] = f"{datetime.fromtimestamp(min(max(instant, 0), 2**37), UTC):%Y-%m-%dT%H:%M:%SZ}"
         with contextlib.suppress(DurationError):

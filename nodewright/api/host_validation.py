@@ -165,6 +165,8 @@ def _os_updates(host: Host, path: str) -> Iterator[Fault]:
         for index, pattern in enumerate(getattr(host.os_updates, name, ())):
             what = "a package name, which may contain * and ?, such as linux-*"
             yield from _form(pattern, child(path, name, index), r"[\w*?\[][-\w+.*?!\[\]]{0,127}", what)
+    if host.os_updates is not None and (kept := host.os_updates.keep_kernels) is not None and kept < 2:
+        yield Fault(child(path, "keepKernels"), kept, "must be 2 or more: the running kernel and a new one")
 
 
 def _uptime(host: Host, path: str) -> Iterator[Fault]:

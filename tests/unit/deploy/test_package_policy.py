@@ -42,7 +42,7 @@ WITHIN_KIND = {
     "kernelArguments": "",
     "units": "name content dropins enabled state",
     "scripts": "name apply check undo recurring",
-    "osUpdates": "scope exclude include",
+    "osUpdates": "scope exclude include keepKernels live",
     "rebootWhenRequired": "",
     "bootedAfter": "",
     "maxUptime": "",

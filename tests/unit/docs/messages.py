@@ -442,7 +442,7 @@ def inspections() -> Iterator[Case]:
     script = {"name": "trim", "apply": "fstrim -a", "recurring": True}
     for rule, host in (
         ("DAY-1", {"bootedAfter": "tomorrow", "maxUptime": "1h"}),
-        ("DAY-2", {"osUpdates": {"exclude": ["linux-*, grub*"]}}),
+        ("DAY-2", {"osUpdates": {"exclude": ["linux-*, grub*"], "keepKernels": 1}}),
         ("DAY-3", {"scripts": [script]}),
     ):
         yield from _spec(rule, {"packages": {"tuning": reboots | {"host": host}}})
@@ -450,6 +450,7 @@ def inspections() -> Iterator[Case]:
         {"host": {}, "interrupt": {"type": "reboot"}},
         {"host": {"bootedAfter": "2099-01-01T00:00:00Z", "maxUptime": "720h"}, "interrupt": {"type": "reboot"}},
         {"host": {"osUpdates": {}, "osPackages": [{"name": "openssl", "version": "latest"}]}, "revertAfter": "10m"},
+        {"host": {"osUpdates": {"live": True}}, "interrupt": {"type": "reboot"}},
     ):
         yield from _warned({"packages": {"tuning": reboots | package}})
     later = {"packages": {"tuning": reboots | {"host": {"bootedAfter": "2099-01-01T00:00:00Z"}}}}

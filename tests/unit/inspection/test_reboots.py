@@ -130,6 +130,7 @@ def test_a_simulated_host_is_old_unless_it_is_already_right(tmp_path, disruption
         (packages({"maxUptime": "24h"}), "maxUptime"),
         (packages({"bootedAfter": "0001-01-01T00:00:00Z"}, interrupt={"type": "noop"}), "bootedAfter"),
         *((packages({"osUpdates": {"exclude": [each]}}), "exclude[0]") for each in ("", "-y", "a b", "^linux", "a\n")),
+        *((packages({"osUpdates": {"keepKernels": each}}), "keepKernels") for each in (1, 0, -1)),
         (packages({"scripts": [{"name": "a", "apply": "true", "recurring": True}]}), "recurring"),
     ],
 )
@@ -142,7 +143,7 @@ def test_equal_values_have_one_declaration():
     """HST-1"""
     script = {"name": "a", "apply": "true"}
     one = {"osUpdates": {}, "bootedAfter": "2027-03-01T01:00:00+01:00", "maxUptime": "24h", "scripts": [script]}
-    two = {"osUpdates": {"scope": "Security", "exclude": []}, "bootedAfter": "2027-03-01T00:00:00Z"}
+    two = {"osUpdates": {"scope": "Security", "exclude": [], "live": False}, "bootedAfter": "2027-03-01T00:00:00Z"}
     assert declared(one) == declared(two | {"maxUptime": "1440m", "scripts": [script | {"recurring": False}]})
 
 
