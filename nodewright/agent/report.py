@@ -13,6 +13,8 @@ VARIABLE: Final = "NODEWRIGHT_INSPECTION"
 EXIT_CODES: Final = {"same": 0, "differs": 1, "unknown": 2}
 NEEDS_INTERRUPT: Final = 75
 """The exit code of a stage that changed nothing, because the node must be drained first (INS-8)."""
+_OUTAGE: Final = 69
+"""The exit code of a stage that changed nothing, because a source of packages is not available (DAY-2)."""
 REBOOT_ITEM: Final = "rebootWhenRequired"
 LONGEST_MESSAGE: Final = 1000
 LONGEST_LOG_LINE: Final = 256 * 1024
@@ -34,6 +36,8 @@ class Options:
     """Whether an image package has run `post-interrupt`, so that those checks apply too."""
     asked_at: int = 0
     """The operator's time, with which the agent notices a wrong clock (DAY-1)."""
+    download: bool = False
+    """Whether to download the pending OS updates, so that a drained node need not (DAY-2)."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +64,12 @@ class Report:
     message: str = ""
     warnings: Sequence[str] = ()
     """Why items may have no effect (CFG-4)."""
+    withheld: int = 0
+    """The fixes that cannot be installed, without those that the manifest excludes (DAY-2)."""
+    unread: int = 0
+    """The sources of packages that cannot be read."""
+    gaps: str = ""
+    """Their names and causes in one line. The warnings have the details."""
 
     def encoded(self, limit: int) -> str:
         """Return one line of ASCII JSON within `limit` bytes. Changes that do not fit are only counted."""
@@ -67,6 +77,9 @@ class Report:
         body["message"] = self.message[:LONGEST_MESSAGE]
         while body["message"] and len(_json(body["message"])) > limit // 2:
             body["message"] = body["message"][:-20]
+        body |= {name: count for name, count in (("withheld", self.withheld), ("unread", self.unread)) if count}
+        if gaps := _cut(self.gaps, (limit - len(_json(body))) // 3):
+            body["gaps"] = gaps
         room = limit - len(_json(body))
         for change in sorted(self.changes, key=lambda each: (each.source, not each.interrupt, each.live)):
             fields = {name: value for name, value in asdict(change).items() if value}
@@ -86,6 +99,14 @@ def clipped(text: str) -> str:
     """Return a name or value as the termination message has it."""
     half = _LONGEST_TEXT // 2
     return text if len(text) <= _LONGEST_TEXT else f"{text[: half - 3]}...{text[-half:]}"
+
+
+def _cut(text: str, room: int) -> str:
+    """Return the beginning of a text that fits into that many bytes."""
+    kept = text[: max(room, 0)]
+    while kept and len(_json(kept)) > room:
+        kept = kept[:-20]
+    return kept if kept in (text, "") else f"{kept[:-3]}..."
 
 
 def _fitting(warnings: Sequence[str], room: int) -> list[str]:

@@ -18,7 +18,7 @@ NEEDS_INTERRUPT: Final = 75
 REBOOT_ITEM: Final = "rebootWhenRequired"
 
 DEADLINE_SECONDS: Final = 300
-"""The longest inspection, with its image pulls. A shorter stage timeout applies instead."""
+"""The longest inspection without OS updates, with its image pulls. A shorter stage timeout applies instead."""
 Number = Annotated[int, msgspec.Meta(ge=0, lt=2**36)]
 _UNREADABLE: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
 
@@ -55,6 +55,12 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     message: str = ""
     warnings: tuple[str, ...] = ()
     """Why items may have no effect (CFG-4)."""
+    withheld: Number = 0
+    """The OS fixes that cannot be installed, without those that the manifest excludes. They are no drift (DAY-2)."""
+    unread: Number = 0
+    """The sources of OS packages that cannot be read."""
+    gaps: str = ""
+    """The names and causes of both in one line, which may be cut short."""
 
 
 class Finding(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):

@@ -9,15 +9,18 @@ from msgspec import structs
 
 from nodewright.agent import report
 from nodewright.api import keys
+from nodewright.api.inspection import DriftMode
 from nodewright.api.nodewright import Package
 from nodewright.model.inspection import DEADLINE_SECONDS, container_name
-from nodewright.model.node_state import Entry, Stage
+from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import Node
 from nodewright.model.snapshot import CR, PlanSettings
 from nodewright.workloads.auxiliary_jobs import auxiliary_job, is_critical, resources_of
 from nodewright.workloads.jobs import stage_job, stage_timeout
 
-_DEFAULTS: Final = report.Options()
+_DEFAULTS: Final = report.Options(download=True)
+_DOWNLOAD_SECONDS: Final = 900
+"""The further time for downloads. The next inspection continues those that did not finish."""
 _LIMITS: Final = {"cpu": "500m", "memory": "512Mi"}
 _MESSAGE_BYTES: Final = 12 * 1024
 """A kubelet divides this among the termination messages of a pod's containers."""
@@ -51,10 +54,18 @@ def inspection_job(
     pods = [_pod(cr, node, each, settings, crs, options) for each in subjects]
     lists = {key: [item for each in pods for item in each[key]] for key in ("initContainers", "containers", "volumes")}
     body = auxiliary_job(name, cr, node, settings, kind=keys.INSPECT_STAGE, pod=pods[0] | lists)
-    longest = max(stage_timeout(each.package, settings) or DEADLINE_SECONDS for each in subjects)
-    body["spec"]["activeDeadlineSeconds"] = min(longest, DEADLINE_SECONDS)
+    limit = DEADLINE_SECONDS + _DOWNLOAD_SECONDS * any(_downloads(each, options) for each in subjects)
+    longest = max(stage_timeout(each.package, settings) or limit for each in subjects)
+    body["spec"]["activeDeadlineSeconds"] = min(longest, limit)
     body["metadata"]["annotations"][keys.INSPECTED] = ",".join(each.entry.name for each in subjects)
     return body
+
+
+def _downloads(subject: Subject, options: report.Options) -> bool:
+    """Whether a stage may follow that installs OS updates (DAY-2)."""
+    host, drift = subject.package.host, subject.package.drift_detection
+    is_only_reported = subject.entry.state is State.COMPLETE and drift and drift.mode is not DriftMode.REPAIR
+    return options.download and host is not None and host.os_updates is not None and not is_only_reported
 
 
 def _pod(
@@ -77,7 +88,13 @@ def _pod(
         "resources": resources_of(settings, agent.get("resources", {}).get("limits", _LIMITS)),
         "volumeMounts": [{**each, "name": f"{name}-{each['name']}"} for each in agent["volumeMounts"]],
     }
-    options = replace(options, interrupted=subject.entry.stage is Stage.POST_INTERRUPT)
+    download = _downloads(subject, options)
+    options = replace(
+        options,
+        interrupted=subject.entry.stage is Stage.POST_INTERRUPT,
+        download=download,
+        seconds=options.seconds + _DOWNLOAD_SECONDS * download,
+    )
     check = {
         "name": container_name(name),
         "args": [report.MODE, *agent["args"][1:]],
