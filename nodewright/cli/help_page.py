@@ -6,9 +6,9 @@ from typing import Any, Final
 from nodewright.cli.connection_flags import BY_NAME
 
 _TASKS: Final = {
-    "see nodes and rollouts": "status inventory explain watch drift history report",
+    "see nodes and rollouts": "overview status inventory explain watch drift history report",
     "prepare a change": "init lint plan diff simulate host playground",
-    "control a rollout": "approve pause resume disable enable rollback health deployment-policy lifecycle",
+    "control a rollout": "approve pause resume urgent disable enable rollback health deployment-policy lifecycle",
     "work on nodes and packages": "reboot node package reset update-state",
     "install NodeWright": "manifests check migrate operator version completion",
 }

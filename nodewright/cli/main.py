@@ -13,6 +13,7 @@ import typer
 import nodewright
 from nodewright.cli import streams
 from nodewright.cli.commands import (
+    _urgent,
     completion,
     drift,
     health,
@@ -95,6 +96,7 @@ def application(*, with_operator: bool) -> typer.Typer:
         drift,
         reboot,
         lifecycle,
+        _urgent,
         health,
         history,
         nodes,

@@ -44,9 +44,11 @@ def test_a_pause_of_the_plugin_survives_a_sync_and_one_of_kubectl_does_not(contr
         plugin = [sys.executable, "-c", "from nodewright.cli.main import plugin; plugin()"]
         flags = ["--kubeconfig", control_plane.admin_kubeconfig]
         subprocess.run([*plugin, "pause", "gitops", "-y", *flags], check=True, timeout=120)
+        subprocess.run([*plugin, "urgent", "gitops", "--for", "2h", *flags], check=True, timeout=120)
         sync_as_flux()
         apply("--field-manager=argocd-controller")
         apply("--server-side", "--force-conflicts", "--field-manager=argocd-controller")
         assert metadata()["annotations"][keys.PAUSE] == "true"
+        assert keys.URGENT_UNTIL in metadata()["annotations"], "CLI-26"
     finally:
         kubectl("delete", "nodewright", "gitops", "--wait=false")

@@ -13,7 +13,7 @@ from controller_runtime.transport import Absent, Forbidden
 from nodewright.api import keys
 from nodewright.api.validation import check_nodewright
 from nodewright.cli.actions import health
-from nodewright.cli.cluster import changes
+from nodewright.cli.cluster import _pauses, changes
 from nodewright.cli.cluster.session import TIMEOUT, Session
 from nodewright.cli.failure import CommandFailed
 from nodewright.migration.kinds import SKYHOOK
@@ -61,14 +61,16 @@ async def switch(session: Session, order: Order, name: str, *, yes: bool) -> int
     cr = await session.nodewright(name)
     now = cr.metadata.annotations.get(order.key)
     wanted = "true" if order.is_set else None
-    if now == wanted:
+    # A pause by name outlasts `resume --all`.
+    unmarked = {_pauses.MARK: None} if order.key == keys.PAUSE and _pauses.MARK in cr.metadata.annotations else {}
+    if now == wanted and not unmarked:
         state = order.done if order.is_set else f"not {ORDERS['pause' if order.key == keys.PAUSE else 'disable'].done}"
         session.printer.note(f"NodeWright {name} is already {state}")
         return await changes.carry_out(session, (), question=None, yes=yes)
     await reject_if_mirrored(session, cr)
     question = order.question.format(name) if order.question else None
     effects = (order.effect,) if order.effect else ()
-    change = changes.of_annotation(cr, order.key, wanted, order.done, *effects)
+    change = changes.of_annotations(cr, {order.key: wanted, **unmarked}, order.done, *effects)
     code = await changes.carry_out(session, [change], question=question, yes=yes)
     if not order.is_set:
         _tell_what_else_holds(session, order, cr.metadata.annotations)

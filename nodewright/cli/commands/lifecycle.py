@@ -1,34 +1,57 @@
 """Declares `pause`, `resume`, `disable` and `enable`, as top-level commands and in the `lifecycle` group (CLI-4)."""
 
 from collections.abc import Callable
-from typing import Any
+from typing import Annotated, Any
 
 import typer
 
-from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of, group
+from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, bare_name, flags_of, group
+
+_Name = Annotated[str | None, typer.Argument(metavar="NAME", help="The name of the NodeWright.", callback=bare_name)]
 
 
-def pause(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
+def pause(
+    context: typer.Context,
+    name: _Name = None,
+    yes: Yes = False,
+    every: Annotated[bool, typer.Option("--all", help="Pause every NodeWright.")] = False,
+) -> None:
     """Pause a NodeWright. Its running stages are suspended.
 
     On the nodes that it selects, NodeWrights that run after it in priority order wait too.
 
     Example: kubectl nodewright pause gpu-tuning
     """
-    _switch(context, "pause", name, yes=yes)
+    from nodewright.cli.actions import _all_nodewrights
+    from nodewright.cli.cluster.session import run
+
+    _check_choice(name, every=every)
+    if name is None:
+        run(flags_of(context), lambda session: _all_nodewrights.pause(session, yes=yes))
+    else:
+        _switch(context, "pause", name, yes=yes)
 
 
-def resume(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
+def resume(
+    context: typer.Context,
+    name: _Name = None,
+    yes: Yes = False,
+    every: Annotated[bool, typer.Option("--all", help="Resume what pause --all has paused. Halts stay.")] = False,
+) -> None:
     """Resume a paused NodeWright.
 
     If the rollout is halted, failed nodes that were deleted or are no longer selected stop counting against maxFailed.
 
     Example: kubectl nodewright resume gpu-tuning
     """
-    from nodewright.cli.actions import lifecycle
+    from nodewright.cli.actions import _all_nodewrights, lifecycle
     from nodewright.cli.cluster.session import run
 
-    run(flags_of(context), lambda session: lifecycle.resume(session, name, yes=yes))
+    _check_choice(name, every=every)
+    if name is None:
+        run(flags_of(context), _all_nodewrights.resume)
+    else:
+        run(flags_of(context), lambda session: lifecycle.resume(session, name, yes=yes))
 
 
 def disable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> None:
@@ -45,6 +68,11 @@ def enable(context: typer.Context, name: NodeWrightName, yes: Yes = False) -> No
     Example: kubectl nodewright enable gpu-tuning
     """
     _switch(context, "enable", name, yes=yes)
+
+
+def _check_choice(name: str | None, *, every: bool) -> None:
+    if every == (name is not None):
+        raise typer.BadParameter("give either the NAME of a NodeWright or --all")
 
 
 def _switch(context: typer.Context, order: str, name: str, *, yes: bool) -> None:

@@ -33,7 +33,7 @@ def what_holds(sight: Sight, cr: CR, names: Collection[str]) -> Iterator[str]:
     if is_held(cr):
         yield f"{cr.name} is paused or disabled; nothing runs until you resume or enable it"
     for text in _closed(sight, cr, names):
-        yield f"{text}; to start now, set the annotation {keys.URGENT_UNTIL} to a future time"
+        yield f"{text}; to start now, set {keys.URGENT_UNTIL} with: kubectl nodewright urgent {cr.name} --for 2h"
     groups: dict[str, dict[str, Reason]] = {}
     for name, reason in _reasons(sight, cr).items():
         if name in names:

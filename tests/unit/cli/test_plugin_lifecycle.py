@@ -2,10 +2,13 @@
 preconditions (CLI-8).
 """
 
+import time
+
 import pytest
 
 from controller_runtime.transport import TransportError
 from nodewright.api import keys
+from nodewright.api.instants import parse_instant
 from tests.unit.cli.plugin_world import World
 
 CR = f"/apis/{keys.API_VERSION}/nodewrights/demo"
@@ -128,3 +131,59 @@ def test_a_write_whose_answer_is_lost_is_told_as_open(world: World, sent: bool |
     told = world.run("pause demo -y")
     assert (told.code, told.out) == (1, "")
     assert said in told.err
+
+
+def paused(world):
+    items = world.ask("GET", CR.removesuffix("/demo"))["items"]
+    return [each["metadata"]["name"] for each in items if keys.PAUSE in each["metadata"].get("annotations", {})]
+
+
+def test_resume_all_ends_only_the_pauses_of_pause_all(world):
+    """CLI-25"""
+    for name in ("after", "before", "demo"):
+        world.cr(name)
+    world.run("pause before -y")
+    assert (world.run("pause --all", stdin="n\n").code, paused(world)) == (1, ["before"])
+    assert [each["name"] for each in world.run("pause --all -y -o json").json] == ["after", "demo"]
+    assert world.run("pause --all -y -o json").json == []
+    world.run("pause after -y")
+    done = world.run("resume --all")
+    assert (done.code, paused(world), annotations(world)) == (0, ["after", "before"], {})
+    assert "kubectl nodewright resume before" in done.err
+
+
+@pytest.mark.parametrize("command", ["pause", "resume"])
+def test_a_pause_by_name_during_a_command_for_all_stays(world, command):
+    """CLI-25"""
+    world.cr()
+    own = {"metadata": {"annotations": {keys.PAUSE: "true", f"{keys.PREFIX}paused-with-all": None}}}
+    for each in ("pause", "resume"):
+        world.before_patch += [lambda: world.merge(CR, own)] * (each == command)
+        world.run(f"{each} --all -y")
+    assert paused(world) == ["demo"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("pause", "resume", "pause demo --all", "resume demo --all", "urgent demo"),
+        *(f"urgent demo --for {each}" for each in ("0s", "-1h", "2", "soon", "9" * 30 + "h", "2h --cancel")),
+    ],
+)
+def test_an_unclear_order_is_a_usage_error(world, line):
+    """CLI-25, CLI-26"""
+    world.cr()
+    assert (world.run(f"{line} -y").code, world.writes) == (2, [])
+
+
+def test_urgent_sets_the_time_and_names_what_it_does_not_lift(world):
+    """CLI-26"""
+    world.cr()
+    world.node("a")
+    assert world.run("urgent demo --for 2h").err == ""
+    assert parse_instant(annotations(world)[keys.URGENT_UNTIL]) == pytest.approx(time.time() + 7200, abs=60)
+    assert (world.run("urgent demo --cancel").code, annotations(world)) == (0, {})
+    world.cr("driver", priority=1)
+    world.run("pause demo -y")
+    warnings = world.run("urgent demo --for 2h").err
+    assert ("resume demo" in warnings, "driver runs first, and can hold a" in warnings) == (True, True)

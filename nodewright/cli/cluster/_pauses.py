@@ -1,0 +1,48 @@
+"""Marks the pauses of `pause --all`, so that `resume --all` ends no others (CLI-25)."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+
+from nodewright.api import keys
+from nodewright.cli.cluster import changes
+from nodewright.cli.cluster.session import FIELD_MANAGER
+from nodewright.model.authors import field_manager
+from nodewright.model.objects import NodeWrightObject, ObjectMeta
+
+MARK: Final = f"{keys.PREFIX}paused-with-all"
+
+
+def is_paused(meta: ObjectMeta) -> bool:
+    """Whether the NodeWright has the pause annotation, even if it is also disabled."""
+    return meta.annotations.get(keys.PAUSE) == "true"
+
+
+def is_paused_with_all(meta: ObjectMeta) -> bool:
+    """Whether the pause is that of `pause --all`. Another client may have removed that one, and set its own."""
+    manager = field_manager(meta, "metadata", "annotations", keys.PAUSE).user
+    return is_paused(meta) and MARK in meta.annotations and manager in ("", FIELD_MANAGER)
+
+
+def pausing(cr: NodeWrightObject) -> changes.Change:
+    """Return the change that pauses the NodeWright, unless it is paused."""
+    effect = "no new work starts, and running stages are suspended"
+    return _only_if(lambda meta: not is_paused(meta), cr, {keys.PAUSE: "true", MARK: "true"}, "paused", effect)
+
+
+def resuming(cr: NodeWrightObject) -> changes.Change:
+    """Return the change that ends a pause of `pause --all`, and no other."""
+    return _only_if(is_paused_with_all, cr, {keys.PAUSE: None, MARK: None}, "resumed")
+
+
+def _only_if(
+    applies: Callable[[ObjectMeta], bool], cr: NodeWrightObject, values: Mapping[str, str | None], *texts: str
+) -> changes.Change:
+    change = changes.of_annotations(cr, values, *texts)
+
+    def patch(raw: bytes) -> changes.Patch:
+        return change.patch(raw) if applies(msgspec.json.decode(raw, type=NodeWrightObject).metadata) else []
+
+    return replace(change, patch=patch)
