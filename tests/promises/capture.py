@@ -417,6 +417,10 @@ def _record_all(folder):
 
         capture_unconfirmed.record_all(folder / "hosts")
         later += capture_reverts.SITUATIONS
+    if Path("nodewright/model/stalls.py").exists():
+        from tests.promises import capture_unattended
+
+        later += capture_unattended.SITUATIONS
     for situation in (
         *ALWAYS,
         *(BEFORE_INTERRUPTS if first else SINCE_INTERRUPTS),
