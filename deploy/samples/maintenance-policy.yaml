@@ -7,6 +7,10 @@ apiVersion: nodewright.nvidia.com/v1alpha1
 kind: MaintenancePolicy
 metadata:
   name: weekends
+  annotations: # Helm, Flux and Argo CD leave the policy in place, so it also limits uninstalls
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   nodeSelector:
     matchLabels:

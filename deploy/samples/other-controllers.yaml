@@ -6,6 +6,10 @@ apiVersion: nodewright.nvidia.com/v1alpha1
 kind: MaintenancePolicy
 metadata:
   name: other-controllers
+  annotations: # Helm, Flux and Argo CD leave the policy in place, so it also limits uninstalls
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   otherControllers:
     holds:
@@ -15,6 +19,17 @@ spec:
       - {name: nvsentinel-xid, condition: SysLogsXIDError}
       - {name: nvsentinel-sxid, condition: SysLogsSXIDError}
       - {name: nvsentinel-bus, condition: SysLogsGPUFallenOff}
+      - {name: nvsentinel-driver, condition: GpuDriverWatch}
+      - {name: nvsentinel-mem, condition: GpuMemWatch}
+      - {name: nvsentinel-pcie, condition: GpuPcieWatch}
+      - {name: nvsentinel-nvlink, condition: GpuNvlinkWatch} # can be True on idle nodes without an IMEX daemon
+      - {name: nvsentinel-nvswitchfatal, condition: GpuNvswitchFatalWatch}
+      - {name: nvsentinel-inforom, condition: GpuInforomWatch}
+      - {name: nvsentinel-sm, condition: GpuSmWatch}
+      - {name: nvsentinel-mcu, condition: GpuMcuWatch}
+      - {name: nvsentinel-pmu, condition: GpuPmuWatch}
+      - {name: nvsentinel-thermal, condition: GpuThermalWatch}
+      - {name: nvsentinel-power, condition: GpuPowerWatch}
       - name: gpu-operator
         label: nvidia.com/gpu-driver-upgrade-state
         values:

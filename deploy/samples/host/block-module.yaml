@@ -6,14 +6,18 @@ metadata:
   name: block-module
 spec:
   nodeSelectors:
-    matchLabels:
-      example.com/nodewright: enabled
-  interruptionBudget:
-    count: 5
+    matchLabels: {example.com/nodewright: enabled}
+  additionalTolerations: [{key: nvidia.com/gpu, operator: Exists}] # GPU nodes often have this taint
+  priority: 10 # an urgent fix goes before everything else
+  interruptionBudget: {percent: 10} # at least one node
+  health: {maxFailed: 1, maxFailedPercent: 5} # halt for a bad change, not for one broken node
+  runtimeRequired: true # a node that joins with the start-up taint gets this before any workload
+  newNodeBudget: {percent: 100} # such nodes do not wait for each other
   packages:
     block-module:
       version: 1.0.0
-      uninstall: {enabled: true}
+      uninstall: {enabled: true} # deleting the NodeWright undoes the change
+      driftDetection: {interval: 2h, mode: Repair} # restore it where it is lost
       host:
         kernelModules:
           - {name: tipc, state: Blocked}
