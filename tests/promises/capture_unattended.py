@@ -41,6 +41,7 @@ async def vanished(scene):
     """node-1 was deleted during its reboot, after node-0 had passed. node-2 has begun."""
     _load_with_health(scene)
     await scene.until(node="node-1", event="reboot")
+    await scene.cluster.kubelets.down("node-1", mark_unknown=True)
     await asyncio.sleep(60)
     await scene.cluster.kubelets.delete_node("node-1")
     await scene.until(node="node-2", container="tuning-apply")
