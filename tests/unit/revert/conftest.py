@@ -9,6 +9,7 @@ from nodewright.agent.declared import machine, stage
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.revert import confirmation
 from tests.unit.revert.hosts import Host, build_programs
+from tests.unit.revert.kernels import KernelHost
 
 
 @pytest.fixture(scope="session")
@@ -33,3 +34,8 @@ def host(tmp_path, programs, monkeypatch):
     monkeypatch.setattr(Machine, "script", script)
     monkeypatch.setattr(stage, "TERMINATION_LOG", tmp_path / "message")
     return Host(tmp_path / "root", programs)
+
+
+@pytest.fixture
+def debian(host, tmp_path, programs):
+    return KernelHost(tmp_path / "debian", programs)

@@ -5,7 +5,8 @@ A wrong copy can leave a host unbootable. So every command that runs before the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -57,24 +58,79 @@ class BootEntry:
         return f"{head} {{\n{retry}{text[start:]}\n}}\n"
 
 
-def default_entry(config: str, custom: str, saved: Mapping[str, str]) -> BootEntry:
-    """Return the default of `grub.cfg`, given `custom.cfg` and the variables of `grubenv`. Raises MenuError."""
+def default_entry(config: str, custom: str, saved: Mapping[str, str], instead: str = "") -> BootEntry:
+    """Return the default of `grub.cfg`, given `custom.cfg` and the variables of `grubenv`. Raises MenuError.
+
+    `instead` replaces the menu's own value of `default`.
+    """
     commands = parse(config)
     if not any(each.name in _ENTRIES for each in commands):  # `update-grub` has not run yet
         return _checked(config, Command(block=commands, block_span=(0, len(config))), set())
-    setup = list(flattened(each for each in (*commands, *parse(custom)) if each.name not in _ENTRIES))
+    setup = _setup(commands, custom)
     functions = {name for each in setup if each.name == "function" for name in each.arguments}
     default = _default_command(commands)
     _check_commands((each for each in setup if each is not default), functions)
     for name in ("next_entry", "prev_saved_entry", "initrdfail", "boot_once", "check_signatures"):
         if saved.get(name):
             raise MenuError(f"grubenv sets {name}, which changes the next boot")
-    wanted = default.arguments[0].partition("=")[2]
+    wanted = instead or default.arguments[0].partition("=")[2]
     path = _path(commands, (saved.get("saved_entry", "") if wanted == "$saved_entry" else wanted) or "0")
-    has_password = "superusers" in saved or any(_assigns(each, "superusers") for each in setup)
-    if has_password and not all(_is_unrestricted(each, commands[: commands.index(path[0])]) for each in path):
+    if _needs_password(commands, setup, saved, path):
         raise MenuError("the default entry may ask for a password")
     return _checked(config, path[-1], functions)
+
+
+def _default_images(config: str, custom: str, saved: Mapping[str, str]) -> list[str]:
+    """Return the kernel images of the entry that starts next. Nothing is copied, so unknown commands do no harm."""
+    commands = parse(config)
+    if not any(each.name in _ENTRIES for each in commands):
+        return _images(commands)
+    commands += parse(custom)
+    values: set[str] = set()
+    for command in (each for each in commands if _assigns(each, "default") and _line(each) != _ONCE[0]):
+        values = {command.arguments[0].partition("=")[2], *(values if command.is_conditional else ())}
+    wanted = max(values, default="0")
+    wanted = saved.get("next_entry") or (saved.get("saved_entry") if wanted == "$saved_entry" else wanted) or "0"
+    if len(values) > 1 or "$" in wanted or any(each.name == "configfile" for each in commands):
+        raise MenuError("GRUB chooses its default entry during the boot")
+    return _images(_path(commands, wanted)[-1].block)
+
+
+def _name_for(config: str, custom: str, saved: Mapping[str, str], kernel: str) -> str:
+    """Return a default that starts this kernel, also after others are installed. Raises MenuError."""
+    commands = parse(config)
+    for path in _paths(commands):
+        names, images = ["".join(_names(each)[-1:]) for each in path], _images(path[-1].block)
+        is_own = kernel in names[-1] and "recovery" not in names[-1]
+        is_plain = all(re.fullmatch(r"[\w .,/+~:-]+", each) for each in names)
+        if is_own and is_plain and images and all(each.endswith(f"-{kernel}") for each in images):
+            if _needs_password(commands, _setup(commands, custom), saved, path):
+                raise MenuError(f"the entry of kernel {kernel} may ask for a password")
+            return ">".join(names)
+    raise MenuError(f"the menu has no entry for kernel {kernel}")
+
+
+def _paths(commands: Sequence[Command]) -> Iterator[list[Command]]:
+    for command in (each for each in commands if not each.is_conditional):
+        if command.name == "submenu":
+            yield from ([command, *each] for each in _paths(command.block))
+        elif command.name == "menuentry":
+            yield [command]
+
+
+def _images(commands: Sequence[Command]) -> list[str]:
+    return [image for each in commands if each.name in _KERNELS for image in each.arguments[:1]]
+
+
+def _setup(commands: Sequence[Command], custom: str) -> list[Command]:
+    return list(flattened(each for each in (*commands, *parse(custom)) if each.name not in _ENTRIES))
+
+
+def _needs_password(
+    commands: Sequence[Command], setup: Sequence[Command], saved: Mapping[str, str], path: Sequence[Command]
+) -> bool:
+    has_password = "superusers" in saved or any(_assigns(each, "superusers") for each in setup)
+    return has_password and not all(_is_unrestricted(each, commands[: commands.index(path[0])]) for each in path)
 
 
 def _default_command(commands: Sequence[Command]) -> Command:
