@@ -31,6 +31,8 @@ class Fault:
 
     `merge_faults` drops the error if one of those fields is absent only because it had the wrong type.
     """
+    code: str = field(default="", compare=False, repr=False, kw_only=True)
+    """Identifies a warning that a caller may have to recognize, because the message can change."""
 
     def __str__(self) -> str:
         shown = "" if self.value is None else f"{_short(self.value)} "

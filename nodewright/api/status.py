@@ -155,6 +155,9 @@ class NodeWrightStatus(Model):
     complete_nodes: str = Field(default="", description="Complete nodes out of all selected nodes, such as 3/5.")
     revision: str = Field(default="", description="Digest of the packages' versions and applied configurations.")
     package_list: str = Field(default="", description="Packages as name:version, separated by commas.")
+    stall_cause: str = Field(
+        default="", description="While Stalled: BudgetUsedUp if failed nodes use the whole budget, or else its reason."
+    )
 
 
 def parse_status(raw: bytes | str | Mapping[str, Any] | msgspec.Raw | None) -> NodeWrightStatus:

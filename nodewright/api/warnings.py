@@ -35,7 +35,8 @@ APPENDED_ENV: Final = (
 )
 """The variables that the operator appends to a package's `env`. They override the package's values (CON-21)."""
 ALL_AT_ONCE: Final = "drains and interrupts all selected nodes at the same time"
-"""Marks the warning that a MaintenancePolicy can make untrue."""
+NO_BUDGET: Final = "NoBudget"
+"""The code of the warning that a MaintenancePolicy can make untrue."""
 _PRIVATE_KEY: Final = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----")
 _SECRET_WORDS: Final = ("password", "token", "secret")
 
@@ -137,7 +138,7 @@ def _budget_warnings(spec: NodeWrightSpec, interrupted: list[str]) -> Iterator[F
     way_out = "set interruptionBudget or deploymentPolicy"
     if budget is None and interrupted:
         effect = f"package {interrupted[0]} {ALL_AT_ONCE}"
-        yield Fault(path, None, f"is not set, so {effect}; {way_out}")
+        yield Fault(path, None, f"is not set, so {effect}; {way_out}", code=NO_BUDGET)
     elif budget is None and spec.health is not None and spec.packages:
         effect = (
             "all selected nodes change before a health check can halt the rollout "

@@ -10,7 +10,7 @@ import os
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Final, Literal
 
 import yaml
@@ -23,7 +23,7 @@ from nodewright.api.maintenance_validation import maintenance_warnings
 from nodewright.api.nodewright import NodeWright, NodeWrightSpec, parse_nodewright
 from nodewright.api.shape import Fault, parse_leniently
 from nodewright.api.validation import check_nodewright
-from nodewright.api.warnings import ALL_AT_ONCE, warn_nodewright, warn_policy
+from nodewright.api.warnings import NO_BUDGET, warn_nodewright, warn_policy
 from nodewright.manifests.reader import (
     NO_OBJECTS,
     Document,
@@ -56,6 +56,8 @@ class Finding:
     name: str
     path: str
     message: str
+    code: str = field(default="", compare=False)
+    """See `Fault.code`. It is not printed."""
 
     def __str__(self) -> str:
         where = f"{self.file}:{self.line}:{self.column}" if self.line else self.file
@@ -82,11 +84,12 @@ def run(files: Sequence[str], *, output: str, verbose: bool) -> int:
 
 
 def _tell(findings: Sequence[Finding], output: str) -> None:
+    items = [{key: value for key, value in asdict(each).items() if key != "code"} for each in findings]
     match output:
         case "json":
-            _print(json.dumps([asdict(each) for each in findings], indent=2))
+            _print(json.dumps(items, indent=2))
         case "yaml":
-            _print(yaml.safe_dump([asdict(each) for each in findings], sort_keys=False).rstrip())
+            _print(yaml.safe_dump(items, sort_keys=False).rstrip())
         case "github":
             for each in findings:
                 _print(printable(_annotation(each)))
@@ -118,7 +121,7 @@ def find(files: Sequence[str]) -> list[Finding]:
     policies = (it for it in documents if it.kind == keys.MAINTENANCE_POLICY_KIND)
     limiting = limited_nodes(read_maintenance(it.name, it.fields.get("spec")) for it in policies)
     limited = {name for name, spec in specs.items() if any(it.empty or it == spec.node_selectors for it in limiting)}
-    return [each for each in found if not (each.name in limited and ALL_AT_ONCE in each.message)]
+    return [each for each in found if not (each.name in limited and each.code == NO_BUDGET)]
 
 
 def _in_file(
@@ -217,9 +220,8 @@ def _notes(document: Document) -> Iterator[Finding]:
 
 def _finding(document: Document, severity: Severity, fault: Fault) -> Finding:
     line, column = document.position_of(fault.path)
-    return Finding(
-        document.source, line, column, severity, document.kind or "object", document.name, fault.path, str(fault)
-    )
+    kind = document.kind or "object"
+    return Finding(document.source, line, column, severity, kind, document.name, fault.path, str(fault), fault.code)
 
 
 def _annotation(finding: Finding) -> str:

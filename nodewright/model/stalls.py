@@ -1,4 +1,7 @@
-"""For each reason to wait: who ends the wait, when it sets `Stalled`, and what that condition advises (UNA-9)."""
+"""How long a wait may last before it sets `Stalled`, and what that condition advises.
+
+`engine/status/stalled.py` and the constraints decide whether a wait stalls. They read only `after` and `advice` here.
+"""
 
 from collections.abc import Mapping
 from enum import Enum, auto
@@ -26,7 +29,10 @@ class Stalls(Enum):
 
 
 class Rule(NamedTuple):
-    """`after` is how many seconds the cluster gets first. `advice` adds to the way out that a node's reason gives."""
+    """`after` is how many seconds the cluster gets first. `advice` adds to the way out that a node's reason gives.
+
+    `ended_by` and `stalls` remain for programs that import them. The operator reads neither.
+    """
 
     ended_by: Actor
     stalls: Stalls = Stalls.NEVER

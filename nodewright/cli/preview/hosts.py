@@ -103,7 +103,7 @@ async def show(session: Session, files: Sequence[str], choice: Choice) -> int:
         session.printer.names(node for (_, report), nodes in groups if report.changes for node in nodes)
     else:
         for each in previews:
-            _print(session.printer, each)
+            _print(session.printer, each, run_checks=choice.run_checks)
     return 0
 
 
@@ -169,7 +169,7 @@ async def _sampled(session: Session, nodes: Sequence[Node]) -> list[Node]:
     return [node for node in nodes if node.name in names]
 
 
-def _print(printer: Printer, found: _Preview) -> None:
+def _print(printer: Printer, found: _Preview, *, run_checks: bool) -> None:
     most = None if printer.flags.output is Output.WIDE else _SHOWN
     inspected = len(set(chain(*found.groups.values())))
     more = "; use --all for every node" if 0 < inspected < found.selected - len(found.skipped) else ""
@@ -186,7 +186,9 @@ def _print(printer: Printer, found: _Preview) -> None:
         if report.more:
             printer.line(f"    and {report.more} more")
         if report.message:
-            hint = "; add --run-checks" if "its check was not run" in report.message else ""
+            host = found.scope.spec.packages[package].host
+            has_checks = host is not None and any(script.check for script in host.scripts)
+            hint = "; add --run-checks" if has_checks and not run_checks else ""
             printer.line(printable(f"    {report.message}{hint}", one_line=True))
         for warning in report.warnings:
             printer.line(printable(f"    warning: {warning}", one_line=True))

@@ -33,6 +33,8 @@ class Wanted:
     message: str = ""
     reason: str = ""
     status: bool = True
+    cause: str = ""
+    """For `Stalled`: the wait that holds the rollout, if the reason names something else."""
 
 
 def merge(published: object, wanted: Iterable[Wanted], *, generation: int, now: float) -> list[dict[str, Any]]:

@@ -1,6 +1,7 @@
 """Decides whether a rollout cannot continue without user action, and says which (ROL-22a, GUA-7)."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from nodewright.api.status import Status
@@ -23,10 +24,11 @@ from nodewright.model.change import Verdict
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import stalled_reason
-from nodewright.model.stalls import RULES, Stalls
+from nodewright.model.stalls import RULES
 
 _CORDONED_SECONDS: Final = 3600.0
-_CONTINUES: Final = "The rollout continues when one of the failed nodes completes"
+_OLD_BUDGET_TEXT: Final = "The rollout continues when one of the failed nodes completes"
+"""Stands for `stallCause: BudgetUsedUp` in a status from before that field. Never change it."""
 _OF_FAILURES: Final = (Code.STAGE_FAILED, Code.HEALTH_FAILED, Code.ALREADY_UNHEALTHY)
 
 
@@ -34,48 +36,45 @@ def stalled_condition(result: PassResult, *, malformed: list[str], stopped: str)
     """Return `Stalled` if nothing will progress without user action (ROL-22a)."""
     stuck = _halted(result)
     is_idle = stuck is not None or not any(_may_move(result, name) for name in result.outcomes)
-    for code, wanted in _waits(result, malformed, stopped, stuck):
-        if wanted is not None and (RULES[code].stalls is Stalls.IMMEDIATELY or is_idle or _lasts(result, wanted)):
-            return wanted
-    return None
+    immediate = next(filter(None, _immediate_stalls(result, stopped)), None)
+    if immediate is not None or result.mode is not Mode.RUN:
+        return immediate
+    waits = filter(None, _stalls_when_idle(result, malformed, stuck))
+    return next((wanted for wanted in waits if is_idle or _lasts(result, wanted)), None)
 
 
-def _waits(
-    result: PassResult, malformed: list[str], stopped: str, stuck: Wanted | None
-) -> Iterator[tuple[Code, Wanted | None]]:
-    """Yield the waits that need a person, by rank, each with its row in `RULES`."""
+def _immediate_stalls(result: PassResult, stopped: str) -> Iterator[Wanted | None]:
+    """Yield, by rank, the waits that need a person even while other nodes make progress."""
     if result.scope.obstacles.invalid:
-        yield Code.INVALID_SPEC, Wanted("Stalled", "; ".join(result.scope.obstacles.invalid), "InvalidSpec")
+        yield Wanted("Stalled", "; ".join(result.scope.obstacles.invalid), "InvalidSpec")
     if (obstacle := result.policy_obstacle) is not None:
-        yield (
-            obstacle.code,
-            Wanted("Stalled", f"{obstacle.text}; unblocks when {obstacle.release}", obstacle.code.value),
-        )
-    yield Code.REPEATED_INTERRUPTS, _repeated_interrupts(result)
-    yield (
-        Code.TOO_MANY_FAILURES,
-        _with_held_edits(result, stalled_by_hold(result)),
-    )  # each constraint has applied its own row
+        yield Wanted("Stalled", f"{obstacle.text}; unblocks when {obstacle.release}", obstacle.code.value)
+    yield _repeated_interrupts(result)
+    yield _with_held_edits(result, stalled_by_hold(result))  # each constraint decides when its own wait stalls
     if stopped:
-        yield Code.ROLLOUT_STOPPED, _advising(Code.ROLLOUT_STOPPED, stopped)
+        yield _advising(Code.ROLLOUT_STOPPED, stopped)
     if result.mode is not Mode.RUN:
         return
-    yield Code.BUDGET_USED_UP, _budget_used_up(result) or _blocked_nodes(result)
-    yield Code.DRAIN_BLOCKED, _endless_drains(result) or _without_room(result)
+    yield _budget_used_up(result) or _blocked_nodes(result)
+    yield _endless_drains(result) or _without_room(result)
+
+
+def _stalls_when_idle(result: PassResult, malformed: list[str], stuck: Wanted | None) -> Iterator[Wanted | None]:
+    """Yield, by rank, the waits that need a person once the rollout has no other work."""
     erroring = (name for name, each in result.outcomes.items() if each.status is Status.ERRORING)
     if failed := sorted(name for name in erroring if not result.facts[name].is_soaking):
-        yield Code.STAGE_FAILED, _for_failures(result, failed, _failed(result, failed))
+        yield _for_failures(result, failed, _failed(result, failed))
     if malformed:
         text = f"{RULES[Code.MALFORMED].advice} on {first_names(malformed, 'node')}"
-        yield Code.MALFORMED, Wanted("Stalled", text, "NodeStateMalformed")
-    yield Code.UNRESPONSIVE, stuck
+        yield Wanted("Stalled", text, "NodeStateMalformed")
+    yield stuck
     if result.cr_status is not Status.COMPLETE:
-        yield Code.CONFIG_TAKEN, _without_configmaps(result)
+        yield _without_configmaps(result)
     for name, change in sorted(result.changes.items()):
         if change.stuck:
             nodes = first_names(change.stuck, "node")
             text = f"the new configMap of package {name} waits for {nodes}, where no stage can run"
-            yield Code.CONFIG_HELD, _advising(Code.CONFIG_HELD, text)
+            yield _advising(Code.CONFIG_HELD, text)
 
 
 def _advising(code: Code, problem: str) -> Wanted:
@@ -88,7 +87,9 @@ def _lasts(result: PassResult, wanted: Wanted) -> bool:
     is_same = shown == wanted.reason or (shown in _OF_FAILURES and wanted.reason in _OF_FAILURES)
     if not is_same or published.get("revision") != result.revision:
         return False
-    return _CONTINUES not in str(condition_of(published, "Stalled").get("message"))
+    if cause := published.get("stallCause"):
+        return bool(cause != Code.BUDGET_USED_UP)
+    return _OLD_BUDGET_TEXT not in str(condition_of(published, "Stalled").get("message"))
 
 
 def _repeated_interrupts(result: PassResult) -> Wanted | None:
@@ -126,11 +127,11 @@ def _budget_used_up(result: PassResult) -> Wanted | None:
     sentences = [
         *(text for problem, remedy in failures_of(result, failed) for text in (problem, f"to recover, {remedy}")),
         *sorted(reason.text for reason in reasons)[:NAMES_SHOWN],
-        _CONTINUES,
+        "The rollout continues when one of the failed nodes completes",
         RULES[Code.BUDGET_USED_UP].advice,
     ]
     text = ". ".join([sentences[0], *(text[0].upper() + text[1:] for text in sentences[1:])])
-    return _for_failures(result, failed, text)
+    return replace(_for_failures(result, failed, text), cause=Code.BUDGET_USED_UP.value)
 
 
 def _for_failures(result: PassResult, names: list[str], text: str) -> Wanted:

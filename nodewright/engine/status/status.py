@@ -84,7 +84,7 @@ def build_status(result: PassResult, whole: Whole | None = None) -> dict[str, An
         left_out.append(f"conditions ({type(error).__name__})")
     unbuilt = f"could not be built: {first_names(left_out, 'part')}" if left_out else ""
     complete = {name for name, o in result.outcomes.items() if o.status is Status.COMPLETE}
-    return _within(fields, result, wanted, complete, unbuilt)
+    return _within(fields | _stall_cause(wanted), result, wanted, complete, unbuilt)
 
 
 def least_status(result: PassResult) -> dict[str, Any]:
@@ -95,7 +95,12 @@ def least_status(result: PassResult) -> dict[str, Any]:
     fields = _fields(result) | {name: {} for name in ("nodeStatus", "nodeState", "nodePriority", "nodeOrder")}
     why = Wanted("StatusTruncated", "the API server rejected the full status, so the per-node maps are left out")
     wanted = [*wanted_conditions(result), why]
-    return fields | {"conditions": _conditions(result, wanted, foreign=False)}
+    return fields | _stall_cause(wanted) | {"conditions": _conditions(result, wanted, foreign=False)}
+
+
+def _stall_cause(wanted: list[Wanted]) -> dict[str, str]:
+    stalled = next((each for each in wanted if each.type == "Stalled"), None)
+    return {} if stalled is None else {"stallCause": stalled.cause or stalled.reason}
 
 
 def _within(

@@ -11,7 +11,7 @@ from nodewright.api.inspection_validation import rate_warnings
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import VersionChange, compare_versions, is_order_surprising
-from nodewright.api.warnings import ALL_AT_ONCE, WarningSettings
+from nodewright.api.warnings import NO_BUDGET, WarningSettings
 from nodewright.engine.node.never_served import is_untouched
 from nodewright.model.maintenance import limited_nodes
 from nodewright.model.node_state import Malformed, Stage, State, parse
@@ -43,7 +43,7 @@ def fleet_warnings(
 
 def true_on(fleet: Fleet, spec: NodeWrightSpec, warnings: Iterable[Fault]) -> list[Fault]:
     """Drop the warning that all nodes drain at the same time if a MaintenancePolicy limits each of them."""
-    return [each for each in warnings if ALL_AT_ONCE not in each.message or not _is_limited(spec, fleet)]
+    return [each for each in warnings if each.code != NO_BUDGET or not _is_limited(spec, fleet)]
 
 
 def _is_limited(spec: NodeWrightSpec, fleet: Fleet) -> bool:

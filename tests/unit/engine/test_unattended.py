@@ -2,17 +2,29 @@
 
 import pytest
 
-from nodewright.model.reason import Code
-from nodewright.model.stalls import RULES, Actor, Stalls
-from tests.unit.engine.cluster import package
+from tests.unit.engine.cluster import CR_NAME, package
 from tests.unit.engine.guarded_world import BROKEN, Guarded
 
 
-def test_every_reason_says_who_ends_it_and_stalls_if_that_is_a_person():
+@pytest.mark.parametrize("stored", ["code", "old text"])
+@pytest.mark.parametrize(
+    ("fails", "cause", "after"), [("a", "BudgetUsedUp", None), ("b", "StageFailed", "StageFailed")]
+)
+def test_later_work_clears_stalled_only_if_a_used_up_budget_was_its_cause(stored, fails, cause, after):
     """UNA-9."""
-    assert RULES.keys() == set(Code)
-    assert all(it.stalls is not Stalls.NEVER for it in RULES.values() if it.ended_by is Actor.PERSON)
-    assert all(it.stalls is Stalls.NEVER for it in RULES.values() if it.ended_by is Actor.REQUESTER)
+    world = Guarded("ab").hang("c")
+    world.outcomes[f"{fails}:driver-1.0.0:apply"] = "fail"
+    world.cr(packages={"driver": package(interrupt={"type": "noop"})}, interruptionBudget={"percent": 50})
+    world.wait(1000)
+    assert (world.says("Stalled"), world.crs[CR_NAME].published["stallCause"]) == ("StageFailed", cause)
+    if stored == "code":
+        world.condition("Stalled")["message"] = "other words"
+    else:
+        del world.crs[CR_NAME].published["stallCause"]
+    world.add_node("c")
+    world.add_node("d")
+    world.run()
+    assert (world.status("c"), world.says("Stalled")) == ("in_progress", after)
 
 
 @pytest.mark.parametrize("obstacle", ["taint", "ignore"])

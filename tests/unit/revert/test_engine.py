@@ -36,9 +36,9 @@ class Modes(World):
         self.modes += first["args"][:1] if first["name"] == "confirm" else []
         return super().create_job(body)
 
-    def report_revert(self):
-        job = self.job(CONFIRM)
-        self._end_pod(job, "Failed", (ended(REVERTED),))
+    def report_revert(self, message=""):
+        job, end = self.job(CONFIRM), ended(REVERTED)
+        self._end_pod(job, "Failed", (replace(end, terminated=replace(end.terminated, message=message)),))
         self._finish(job, "Failed", "PodFailurePolicy")
         self.run()
 
@@ -246,3 +246,18 @@ def test_a_node_that_dies_during_its_confirmation_stalls_the_rollout():
     world.run()
     stalled = next(each for each in world.crs["tuning"].published["conditions"] if each["type"] == "Stalled")
     assert (stalled["status"], stalled["reason"]) == ("True", "NodesUnresponsive")
+
+
+@pytest.mark.parametrize(
+    ("message", "is_retried"),
+    [
+        (f"{revert_contract._OUTAGE_CODE}any words", True),
+        ("an outage, not the change: the words of an earlier agent", True),
+        ("the change broke pulls (an outage, not the change)", False),
+    ],
+)
+def test_a_revert_is_retried_if_the_agent_reports_an_outage(message, is_retried):
+    """UNA-6"""
+    world = Modes(PACKAGE, CONFIRM)
+    world.report_revert(message)
+    assert bool(world.state("n1")["os|1.0.0"].outage_retry) == is_retried

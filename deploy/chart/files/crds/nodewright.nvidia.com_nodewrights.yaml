@@ -1435,5 +1435,8 @@ spec:
               packageList:
                 description: Packages as name:version, separated by commas.
                 type: string
+              stallCause:
+                description: 'While Stalled: BudgetUsedUp if failed nodes use the whole budget, or else its reason.'
+                type: string
             default:
               observedGeneration: -1
