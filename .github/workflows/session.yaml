@@ -31,20 +31,20 @@ jobs:
       NODEWRIGHT_CACHE: /var/cache/nodewright
     steps:
       - run: apt-get update -qq && echo "$PACKAGES" | xargs apt-get install -y -qq --no-install-recommends
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - name: Cache the control plane
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: /var/cache/nodewright/control-plane
           key: ${{ inputs.session }}-${{ runner.arch }}-${{ hashFiles('controller_runtime/testing/control_plane/*/go.*') }}
       - run: make .venv/.ready && echo "$SESSION" | xargs .venv/bin/nox -s
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure() && inputs.shard == ''
         with:
           name: ${{ inputs.session }}-reports

@@ -24,12 +24,12 @@ jobs:
       NODEWRIGHT_CACHE: /var/cache/nodewright
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv bzip2
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests run earlier commits
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
@@ -41,14 +41,14 @@ jobs:
             ln -s "/opt/python$version/bin/python$version" /usr/local/bin/
           done
       - name: Cache the control plane and Helm
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: |
             /var/cache/nodewright/control-plane
             /var/cache/nodewright/helm
           key: programs-${{ runner.arch }}-${{ env.TARGET }}-${{ hashFiles('controller_runtime/testing/control_plane/*/go.*') }}
       - run: .ci/run "$TARGET"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: reports
