@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 
 from nodewright.api import keys
-from nodewright.model.objects import CORDON_TAINT, ObjectMeta, WorkloadPod, WorkloadPodSpec
+from nodewright.model.objects import CORDON_TAINT, Condition, ObjectMeta, WorkloadPod, WorkloadPodSpec
 from nodewright.model.reboot_inputs import BudgetSelector
 
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
@@ -41,11 +41,16 @@ class _Spec(msgspec.Struct, frozen=True):
     template: _Template = _Template()
 
 
+class _Status(msgspec.Struct, frozen=True):
+    conditions: tuple[Condition, ...] = ()
+
+
 class Deployment(msgspec.Struct, frozen=True):
     """A Deployment."""
 
     metadata: ObjectMeta
     spec: _Spec = _Spec()
+    status: _Status = _Status()
 
     def why_no_restart(self, pod: WorkloadPod) -> str:
         """Return why a restart would not start a replacement on another node first, or the empty string."""

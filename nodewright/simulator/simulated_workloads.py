@@ -20,6 +20,7 @@ from controller_runtime.testing.controllers.eviction import tolerates
 from controller_runtime.testing.controllers.views import NODE, POD, Node, Pod, Taint, Toleration, controller_of
 from nodewright.api import keys
 from nodewright.model.blocking_pod import BlockingPod
+from nodewright.model.deployments import REPLACED_POD
 from nodewright.simulator.made_pods import Body, MadePods
 from nodewright.simulator.timeline import Timeline
 
@@ -119,6 +120,16 @@ class SimulatedWorkloads:
                 self._outdated[owner.uid] = f"{namespace}/{meta.name}"
                 self._waiting.append(self._bodies.pop(meta.uid))
 
+    def _withdraw_restart(self, namespace: str, deployment: str) -> None:
+        """Drop a replacement that has found no node."""
+        for body in list(self._waiting):
+            meta = body["metadata"]
+            pod = self._pods.store.get(f"{namespace}/{meta['name']}") if meta["namespace"] == namespace else None
+            owner = controller_of(pod.metadata) if pod else None
+            if pod and owner and owner.name.rpartition("-")[0] == deployment and self._outdated.pop(owner.uid, None):
+                self._waiting.remove(body)
+                self._bodies[pod.metadata.uid] = body
+
     def _make(self, body: Body) -> None:
         made, meta = self._load(body), body["metadata"]
         if f"{meta['namespace']}/{meta['name']}" not in self._made.ends:  # a pod that ends is not recreated
@@ -204,7 +215,8 @@ class SimulatedWorkloads:
 
     def _answered(self, request: ApiRequest, answer: ApiResponse) -> None:
         if request.method == "PATCH" and answer.status == 200 and (found := _DEPLOYMENT.fullmatch(request.path)):
-            self._restart(found[1], found[2])
+            notes = msgspec.json.decode(answer.body)["metadata"].get("annotations") or {}
+            (self._restart if REPLACED_POD in notes else self._withdraw_restart)(found[1], found[2])
         if request.method != "POST" or not request.path.endswith("/eviction"):
             return
         namespace, name = request.path.split("/")[4], request.path.split("/")[6]

@@ -27,7 +27,7 @@ class Apps:
     def __init__(self, fleet, *apps):
         self._fleet = fleet
         self.evicted: dict[str, float] = {}
-        self.rejections = self.restarts = self.reads = 0
+        self.rejections = self.restarts = self.withdrawals = self.reads = 0
         text = json.dumps({"kind": "List", "items": [item for each in apps for item in each]})
         made, client = read_pods(text, fleet.scenario.nodes), EmbeddedClient(fleet.server, clock=fleet.clock)
         workloads = SimulatedWorkloads(fleet.server, client, fleet.clock, made, mock.Mock())
@@ -44,7 +44,9 @@ class Apps:
             if request.user_agent not in self._fleet.agents:
                 return
             self.reads += request.method == "GET"
-            self.restarts += request.method == "PATCH"
+            if request.method == "PATCH":
+                self.withdrawals += b"withdrawn" in request.body
+                self.restarts += b"withdrawn" not in request.body
         self._after(request, answer)
 
     def edit(self, name, patch):

@@ -46,7 +46,7 @@ async def test_no_deployment_is_read_for_a_pod_that_is_not_selected(fleet, confi
 @on_fleet(2)
 async def test_without_a_ready_replacement_the_pod_stays_and_is_restarted_once(fleet):
     """DRN-3: also across a crash, and although no budget protects the pod."""
-    apps = Apps(fleet, app("one", 0, **PINNED))
+    apps = Apps(fleet, app("one", 0, nodeSelector={"pool": "full"}))
     await begin(fleet, drainConfig=REPLACE | {"timeout": "5m"}, wait=MINUTE)
     assert "Deployment default/one was restarted" in (await fleet.explain(fleet.machines[0]))["why"]
     crash(fleet)
