@@ -349,6 +349,10 @@ spec:
                     minimum: 0
                     maximum: 100
                     default: 0
+                  keepDevices:
+                    description: Each node needs as much of each extended resource, and as many DRA devices, as it had before
+                      the change. Defaults to true if the packages only update or reboot the host, and otherwise to false.
+                    type: boolean
               hooks:
                 description: External endpoints that can block the rollout or receive notifications.
                 type: array

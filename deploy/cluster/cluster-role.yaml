@@ -52,7 +52,7 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get]
-  # Only for health checks with `devices`.
+  # Only for health checks with `devices` or `keepDevices`.
   - apiGroups: [resource.k8s.io]
     resources: [resourceslices]
     verbs: [list, watch]

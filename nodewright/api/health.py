@@ -114,6 +114,11 @@ class Health(Model):
         description="Tolerates further failed nodes: this percentage of the nodes that have passed, rounded down. "
         "It does not apply once five of ten consecutive nodes have failed.",
     )
+    keep_devices: bool | None = Field(
+        default=None,
+        description="Each node needs as much of each extended resource, and as many DRA devices, as it had before the "
+        "change. Defaults to true if the packages only update or reboot the host, and otherwise to false.",
+    )
 
     @cached_property
     def drivers(self) -> tuple[str, ...]:

@@ -29,6 +29,7 @@ class SliceSpec(msgspec.Struct, frozen=True, rename="camel", gc=False):
     node_name: str = ""
     pool: Pool = Pool()
     devices: tuple[Device, ...] | None = None
+    driver: str = ""
 
 
 class ResourceSlice(msgspec.Struct, frozen=True, gc=False):

@@ -147,6 +147,8 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """A node was removed during its reboot without a failure. Further ones have failed (UNA-4)."""
     round: int = 0
     """With recurring work, the rollout whose passes earn the tolerance (DAY-3)."""
+    proven: tuple[str, ...] = ()
+    """The compartments in which a node has passed. Failures elsewhere get no earned tolerance (UNA-1)."""
 
     @property
     def counted(self) -> dict[str, FailedNode]:

@@ -5,7 +5,7 @@ tuple of Jobs or pods stays the same Python object until it changes. The engine 
 results for each node.
 """
 
-from collections.abc import Collection, Container, Mapping
+from collections.abc import Callable, Collection, Container, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
@@ -232,6 +232,8 @@ class Snapshot:
     replicas: Collection[Replica] = ()
     """The operator's own pods."""
     allowances: Allowances = no_allowances
+    all_devices: Callable[[str], Mapping[str, int] | None] = field(default=lambda _node: {})
+    """Counts a node's DRA devices by driver, for `keepDevices`. It returns None until they are listed."""
 
     def protected_pods(self) -> Mapping[str, tuple[WorkloadPod, ...]] | None:
         """Return the running pods that match `podNonInterruptLabels`, by node, or None if not listed yet (INT-4)."""

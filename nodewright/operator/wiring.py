@@ -320,6 +320,7 @@ def _add_leading(
             absence=absence,
             is_listing=pods.checked.is_listing,
             allowances=pods.allowances.of,
+            all_devices=pods.devices._count_all,
         ),
         engine=outside.engine(settings.for_planning()),
         executor=executor,

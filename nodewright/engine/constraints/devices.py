@@ -1,13 +1,20 @@
 """No node starts before its devices can be counted, because a `devices` check needs a baseline (GUA-4)."""
 
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
-from nodewright.model.reason import Code, Reason
+from nodewright.model._routine import keeps_devices
+from nodewright.model.reason import Code, Reason, until_next_pass
 
 
 def hold(situation: Situation) -> Hold | None:
     """Keep every node from starting until the ResourceSlices of each checked driver are listed."""
     health, count = situation.scope.spec.health, situation.snapshot.devices
-    if health is None or situation.scope.deleting or not health.drivers:
+    if health is None or situation.scope.deleting:
+        return None
+    if keeps_devices(situation.scope.spec) and situation.snapshot.all_devices("") is None:
+        reason = until_next_pass(Code.DEVICES_UNKNOWN, "the operator is listing the ResourceSlices for keepDevices")
+        condition = HoldCondition("Waiting", reason.code.value, reason.text)
+        return Hold(everywhere=reason, condition=condition, ask_again_at=situation.now + 1)
+    if not health.drivers:
         return None
     if count is None:  # the plugin lists no slices, and repeats what the operator has published
         shown = situation.snapshot.cr.published.get("conditions")

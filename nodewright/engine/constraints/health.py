@@ -117,9 +117,11 @@ def _halted(situation: Situation, review: Review) -> Reason:
     tolerated = health.max_failed if health is not None else 0
     if len(review.record.counted) <= tolerated + review.record.tolerance:
         command = f"kubectl nodewright resume {name}"
-        text = f"the rollout is halted: {len(review.record.lost)} nodes in a row were deleted before they had passed"
+        text = f"the rollout is halted: {len(review.record.lost)} nodes in a row were removed before they had passed"
         return Reason(Code.TOO_MANY_FAILURES, text, f"you apply a fix, or run: {command}", command=command)
     text = f"the rollout is halted: more nodes have failed than maxFailed ({tolerated}) allows"
+    if not any(is_present(uid, each, situation.facts) for uid, each in review.record.counted.items()):
+        text = f"the rollout is halted: more unhealthy nodes were removed than maxFailed ({tolerated}) allows"
     if review.record.series:
         text += ", five of them among ten consecutive nodes"
     elif health is not None and health.max_failed_percent:

@@ -6,12 +6,12 @@ from functools import cache
 from msgspec.structs import replace
 
 from nodewright.api.health import Check, Health
+from nodewright.engine.health import _evidence
 from nodewright.engine.node.checks import passes_now
 from nodewright.engine.node.evaluation import with_health
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.writes.context import Context
-from nodewright.model.change import Verdict
 from nodewright.model.health import NodeHealth, Phase
 
 
@@ -26,7 +26,8 @@ def with_excuses(
     @cache
     def witnesses(name: str) -> list[NodeHealth]:
         checks = [each for each in health.checks if each.name == name]
-        return [it.health for check in checks for it in facts.values() if it.health and _has_passed(context, it, check)]
+        passed = _evidence.passed(_evidence.current_record(context), facts.values())
+        return [it.health for check in checks for it in passed if it.health and _still_passes(context, it, check)]
 
     states = {name: state for name in sorted(names) if (state := facts[name].health) is not None}
     found, is_first = {}, not any(each.excused for each in states.values())
@@ -48,10 +49,7 @@ def with_recheck(context: Context, health: Health, node: NodeFacts, state: NodeH
     return replace(state.entering(Phase.VERIFYING), rechecked=True) if is_repaired else state
 
 
-def _has_passed(context: Context, node: NodeFacts, check: Check) -> bool:
-    state = node.health
-    if state is None or node.verdict is not Verdict.PASSED or state.revision != context.revision or state.accepted:
-        return False
+def _still_passes(context: Context, node: NodeFacts, check: Check) -> bool:
     if not passes_now(check, node, context.snapshot):
         return False  # it skipped the check, or the fault has reached it too
     return check.node_selector is None or check.node_selector.matches(node.node.metadata.labels)

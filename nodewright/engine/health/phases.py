@@ -16,7 +16,7 @@ from nodewright.api import keys
 from nodewright.api.health import Health
 from nodewright.api.status import Status
 from nodewright.engine.disruption.cordon import release, takes
-from nodewright.engine.health import blips
+from nodewright.engine.health import _evidence, blips
 from nodewright.engine.health.borrowed_baseline import against_failed_nodes
 from nodewright.engine.health.freshness import with_old_reports
 from nodewright.engine.health.old_faults import with_excuses, with_recheck
@@ -197,7 +197,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         deadline = seconds(state.since) + health.timeout_seconds + (health.soak_seconds if soaks else 0)
         deadline += _REMOVED_WITHIN if node.has_notice else 0
         if deadline <= context.now:
-            if obstacle and not node.has_notice and _can_tolerate_more(context, health, checked.facts.values()):
+            if obstacle and not node.has_notice and _can_tolerate_more(context, health, node, checked.facts.values()):
                 failure = Failure(
                     "Schedulable", obstacle, in_soak=soaks
                 )  # it would hold its batch for the whole repair
@@ -218,14 +218,16 @@ def _recover(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     return blips.after_failure(node, state, result, context.now)
 
 
-def _can_tolerate_more(context: Context, health: Health, nodes: Iterable[NodeFacts]) -> bool:
+def _can_tolerate_more(context: Context, health: Health, node: NodeFacts, nodes: Iterable[NodeFacts]) -> bool:
     """Whether the passes have earned room for another failure (UNA-1)."""
-    record = stored_record(context.cr, context.snapshot.objects)
-    states = (it.health for it in nodes if it.complete and it.health and not is_new(it))
-    states = (it for it in states if it.content in ("", context.content))
-    passes = sum(it.revision == context.revision and not (it.cordoned or it.unchanged or it.accepted) for it in states)
-    earned = passes * health.max_failed_percent // 100
-    return record is not None and not record.series and earned > 0 and len(record.counted) < health.max_failed + earned
+    record = _evidence.current_record(context)
+    passed = _evidence.passed(record, nodes)
+    if record.series or node.pick is None:
+        return False
+    if not any(each.pick and each.pick.compartment == node.pick.compartment for each in passed):
+        return False
+    earned = len(passed) * health.max_failed_percent // 100
+    return earned > 0 and len(record.counted) < health.max_failed + earned
 
 
 def _out_of_service(context: Context, node: NodeFacts, state: NodeHealth, result: Result) -> str:

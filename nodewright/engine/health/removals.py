@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from nodewright.api.workloads import Pacing
+from nodewright.engine.health import _evidence
 from nodewright.engine.health.borrowed_baseline import instance_type
 from nodewright.engine.health.suspicion import has_foreign_mark, has_sign, is_suspect, was_suspect
 from nodewright.engine.node.facts import NodeFacts
@@ -79,9 +80,7 @@ def has_vanished(context: Context, uid: str, entry: UnprovenNode) -> bool:
 
 def may_vanish(context: Context, record: HealthRecord, nodes: Iterable[NodeFacts]) -> bool:
     """Whether such a removal counts as a coincidence: it is the first, and another node has passed."""
-    return not record.vanished and any(
-        it.complete and it.health and it.health.revision == context.revision for it in nodes
-    )
+    return not record.vanished and bool(_evidence.passed(replace(record, content=context.content), nodes))
 
 
 def is_retiring(context: Context, node: Node, state: NodeHealth | None, entry: UnprovenNode | None) -> bool:

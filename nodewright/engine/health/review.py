@@ -5,6 +5,7 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.engine.health import _evidence
 from nodewright.engine.health.approvals import spend, with_approvals
 from nodewright.engine.health.borrowed_baseline import passed_with_less
 from nodewright.engine.health.failures import carried_over, with_failures
@@ -18,7 +19,6 @@ from nodewright.engine.writes.context import Context
 from nodewright.model import health_record
 from nodewright.model.health_record import HealthRecord, stored_record
 from nodewright.model.node_plan import ConfigMapWrite
-from nodewright.model.pick import is_possible
 from nodewright.model.reason import Reason
 from nodewright.model.write_key import configmap_key
 from nodewright.workloads.claims import owner_reference
@@ -37,9 +37,7 @@ def review_rollout(
     record = before = stored_record(cr, context.snapshot.objects) or HealthRecord(context.revision)
     if before.revision != context.revision:
         record = spend(carried_over(context, before, facts), before.request)
-    packages, rollout = context.scope.spec.packages.values(), cr.published.get("rollout")
-    recurs = any(each.drift_detection and each.host and each.host.has_recurring_work for each in packages)
-    if health.max_failed_percent and recurs and is_possible(rollout):
+    if rollout := _evidence.round_of(context):
         record = in_round(record, rollout)
     record = for_content(record, context.content)
     record, unapproved = with_failures(context, record, facts, layout), dict[str, int]()

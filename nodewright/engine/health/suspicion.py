@@ -3,6 +3,7 @@
 import math
 from typing import Final
 
+from nodewright.engine.node._devices import kept_devices
 from nodewright.engine.node.checks import lacks_resources
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.marks import marks_of
@@ -40,6 +41,8 @@ def is_suspect(scope: Scope, node: Node, state: NodeHealth | None, now: float = 
 def was_suspect(scope: Scope, node: Node, now: float = math.inf) -> bool:
     """Whether this version of a node was suspect. The checks may never have run on it."""
     state, health = health_of(scope.name, node), scope.spec.health
+    if health is not None and state is not None and (kept := kept_devices(scope.spec, state.baseline)):
+        health = health.model_copy(update={"checks": (*health.checks, *kept)})
     lacks = health is not None and state is not None and state.is_checked and lacks_resources(health, node, state)
     return lacks or is_suspect(scope, node, state, now)
 

@@ -1,12 +1,13 @@
 """Decides whether the failed nodes halt the rollout, and whether that halt can still lift itself (HLT-7, UNA-1)."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from nodewright.api.health import Health
+from nodewright.engine.health import _evidence
 from nodewright.engine.health.phases import Checked
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.health import applies
@@ -28,14 +29,14 @@ def with_halt(health: Health, record: HealthRecord, checked: Checked, cohorts: C
     if not record.failed:
         return record
     starts = _starts(record, checked.facts.values()) if len(record.failed) >= SERIES else []
-    witnesses = list(_witnesses(record, cohorts))
-    passed = sum(node.complete for node in witnesses) if health.max_failed_percent else 0
-    record = _judged(health, record, max(record.passes, passed), starts)
+    canaries = list(_evidence.canaries(record, checked.facts.values(), needs_interrupt=awaits_interrupt(cohorts)))
+    passed = [node for node in canaries if node.complete]
+    record = _judged(health, record, passed, starts)
     if not record.halted:
         return record
-    hopeful = [node for node in witnesses if _may_pass(node)]
+    hopeful = [node for node in canaries if _may_pass(node)]
     left = {uid: it for uid, it in record.failed.items() if not _may_clear(health, uid, it, checked, hopeful)}
-    at_best = _judged(health, replace(record, failed=left), max(record.passes, passed + len(hopeful)), starts)
+    at_best = _judged(health, replace(record, failed=left), passed + hopeful, starts)
     return replace(record, provisional=not at_best.halted)
 
 
@@ -56,7 +57,7 @@ def _earning_anew(record: HealthRecord) -> HealthRecord:
         uid: replace(it, tolerated=it.tolerated or uid in covered, started=it.started if record.halted else None)
         for uid, it in record.failed.items()
     }
-    return replace(record, failed=failed, passes=0, tolerance=0)
+    return replace(record, failed=failed, passes=0, tolerance=0, proven=(), vanished=False)
 
 
 def with_completion(record: HealthRecord, cohorts: Cohorts) -> HealthRecord:
@@ -83,13 +84,22 @@ def tolerated_nodes(record: HealthRecord, checked: Checked) -> frozenset[str]:
     return frozenset(name for name in (*failed, *checked.excused) if checked.facts[name].outcome is not None)
 
 
-def _judged(health: Health, record: HealthRecord, passes: int, starts: Sequence[tuple[str, int]]) -> HealthRecord:
+def _judged(
+    health: Health, record: HealthRecord, passed: Sequence[NodeFacts], starts: Sequence[tuple[str, int]]
+) -> HealthRecord:
+    passes = max(record.passes, len(passed))
     places = sorted(bisect_left(starts, each.started) for each in record.failed.values() if each.started)
     series = any(last - first < WINDOW for first, last in zip(places, places[SERIES - 1 :], strict=False))
     tolerance = 0 if series else passes * health.max_failed_percent // 100
     # Passes that earn nothing yet are not stored, or each would cost a write.
     stored = passes if tolerance > record.passes * health.max_failed_percent // 100 else record.passes
-    record = replace(record, passes=stored, series=series, tolerance=tolerance)
+    proven = {*record.proven, *(node.pick.compartment for node in passed if node.pick and tolerance)}
+    record = replace(record, passes=stored, series=series, proven=tuple(sorted(proven)))
+    homes = [record.origins[each.origin].batch[0] for each in record.counted.values() if each.origin in record.origins]
+    # An earlier release stored its passes without their compartments.
+    if proven and (untried := sum(name not in proven for name in homes)):
+        tolerance = min(tolerance, len(record.counted) - untried)
+    record = replace(record, tolerance=tolerance)
     return replace(record, halted=len(record.counted) > health.max_failed + tolerance)
 
 
@@ -102,24 +112,6 @@ def _starts(record: HealthRecord, nodes: Iterable[NodeFacts]) -> list[tuple[str,
     )
     starts = [(pick.time, pick.order) for pick in picks if pick is not None and not pick.new]
     return sorted(starts + [each.started for each in record.failed.values() if each.started])
-
-
-def _witnesses(record: HealthRecord, cohorts: Cohorts) -> Iterator[NodeFacts]:
-    """Yield the nodes of this revision whose pass counts as evidence, as it would for an approval (GUA-4, INS-7)."""
-    needs_interrupt = awaits_interrupt(cohorts) or any(it.traits.pick and it.traits.pick.interrupted for it in cohorts)
-    for cohort in cohorts:
-        traits = cohort.traits
-        if traits.pick is None or traits.pick.new or not traits.is_canary or (needs_interrupt and traits.was_spared):
-            continue
-        for node in cohort.nodes.values() if traits.pick.rollout >= record.round else ():
-            state = node.health
-            if (
-                state
-                and state.revision == record.revision
-                and state.content in ("", record.content)
-                and not state.accepted
-            ):
-                yield node
 
 
 def _may_pass(node: NodeFacts) -> bool:

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from nodewright.api.health import Check, ConditionCheck, Health, PodCheck
 from nodewright.api.quantities import QuantityError, parse_quantity
+from nodewright.engine.node._devices import kept_devices
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies
 from nodewright.engine.node.old_reports import is_old_condition, is_old_pod
@@ -88,6 +89,8 @@ def _results(health: Health, facts: NodeFacts, state: NodeHealth, snapshot: Snap
     for check in health.checks:
         if applies(check, facts.node, state, facts.pick):
             yield _run(check, facts, state, snapshot)._replace(check=check.name)
+    for check in kept_devices(snapshot.cr.spec, state.baseline):
+        yield _run(check, facts, state, snapshot)._replace(check=check.name)
 
 
 def _run(check: Check, facts: NodeFacts, state: NodeHealth, snapshot: Snapshot) -> Result:

@@ -64,7 +64,9 @@ def wanted_conditions(result: PassResult) -> Iterable[Wanted]:
     ignored = [name for name, item in result.facts.items() if item.ignored]
     if ignored:
         yield Wanted("NodesIgnored", f"label nodewright.nvidia.com/ignore is set on {names_or_count(ignored, 'node')}")
-    tainted = [name for name, item in result.facts.items() if item.untolerated and not item.complete]
+    tainted = [
+        name for name, item in result.facts.items() if item.untolerated and not (item.complete or item.has_notice)
+    ]
     if tainted:
         yield Wanted("TaintNotTolerable", _tainted(result, tainted))
     malformed = [name for name, item in result.facts.items() if item.malformed is not None]

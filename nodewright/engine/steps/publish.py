@@ -60,6 +60,8 @@ def pass_result(
     )
     if overall is Status.COMPLETE and configmaps.changes and context.mode is Mode.RUN:
         overall = Status.IN_PROGRESS  # a configuration change is still pending (CHG-1)
+    if overall is Status.COMPLETE and any(scope.spec.packages[name].host is not None for name in configmaps.changes):
+        overall = Status.PAUSED if context.mode is Mode.PAUSED else Status.DISABLED  # the edit has not run (ROL-21)
     if overall is Status.COMPLETE and any(each.type == "RolloutStopped" for each in holds.conditions):
         overall = Status.ERRORING  # the nodes that halted the rollout are gone (GUA-1)
     # A complete node that still has its cordon is in progress (ROL-10), so the rollout is not over.

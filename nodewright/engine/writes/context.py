@@ -33,7 +33,7 @@ class Context:
     digests: Mapping[str, str] = field(default_factory=dict)
     """Each package's part of the revision. Set only with `health`."""
     content: str = ""
-    """The digest of images and environments. Set only with `approveAfter` or `maxFailedPercent`."""
+    """The digest of images and environments. Set only with `health`."""
 
     @staticmethod
     def of(
@@ -49,7 +49,7 @@ class Context:
         applied, health = {name: _applied_config(scope, snapshot, name) for name in old_configs}, scope.spec.health
         revision = revision_of(scope.spec, applied)
         digests = {} if health is None else package_digests(scope.spec, applied)
-        content = content_of(scope.spec) if health and (health.approve_after or health.max_failed_percent) else ""
+        content = content_of(scope.spec) if health else ""
         hold = pause.reason_of(cr)
         return Context(
             scope, cr, snapshot, mode, now, hold, suspends_jobs(cr), taints, old_configs, revision, digests, content

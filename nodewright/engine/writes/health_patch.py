@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
+from nodewright.engine.node._devices import devices_of
 from nodewright.engine.node.checks import failing_checks
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies, expected_checks, is_unverified, owes_reboot, with_reboots
@@ -62,6 +63,7 @@ def _changing(context: Context, health: Health, facts: NodeFacts) -> NodeHealth:
     if (count := context.snapshot.devices) is not None:
         found = {check.counted: count(check.devices, facts.name) for check in health.checks if check.devices}
         now |= {key: str(amount) for key, amount in found.items() if amount is not None}
+    now |= devices_of(facts.node, context.snapshot)
     state = replace(before.entering(Phase.CHANGING), revision=context.revision, baseline=now | before.baseline)
     # While a device plugin restarts, the kubelet reports nothing as allocatable, but keeps the capacity.
     unusable = {key for key, amount in now.items() if amount == "0"} - before.baseline.keys()

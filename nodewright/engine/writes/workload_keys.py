@@ -19,11 +19,13 @@ def workload_annotations(
     """Return the `spec.workloads` annotations to add to a node patch. `patched` has the patch's other annotations."""
     scope, shown = context.scope, facts.node.metadata.annotations
     is_protected = False
-    if scope.spec.workloads.protect_from_autoscalers:
+    # A drain empties the node, so an autoscaler would remove it before it has proven anything (OTH-3).
+    is_checked = scope.spec.health is not None and not facts.ignored
+    if scope.spec.workloads.protect_from_autoscalers or is_checked:
         after = pick.parse(patched.get(scope.keys.pick, shown.get(scope.keys.pick)))
         is_protected = pick.is_unfinished(after)
     if facts.health is not None and not facts.ignored and not is_protected:
-        # A drain has emptied the node, so an autoscaler would remove it before it has proven anything (OTH-3).
+        # A soaking node with new work has no pick (GUA-2).
         state = health.parse(patched.get(scope.keys.health, shown.get(scope.keys.health)))
         is_protected = state is not None and state.phase is health.Phase.SOAKING
     return _hold_start(context, facts, decision) | protection_changes(scope.name, shown, wanted=is_protected)

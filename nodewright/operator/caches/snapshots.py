@@ -247,7 +247,9 @@ class Snapshots:
         absence: Callable[[], Absence | None] = lambda: None,
         is_listing: Callable[[CR], bool] = lambda _cr: False,
         allowances: Allowances = no_allowances,
+        all_devices: Callable[[str], Mapping[str, int] | None] = lambda _node: {},
     ) -> None:
+        self._all_devices = all_devices
         self._allowances = allowances
         self._absence = absence
         self._is_listing = is_listing
@@ -305,6 +307,7 @@ class Snapshots:
             rivals=rivals or Rivals(),
             deleted_nodes=self._deleted,
             devices=self._devices,
+            all_devices=self._all_devices,
             absence=self._absence(),
             lists_checked_pods=self._is_listing(cr),
             replicas=self._stores.replicas.values(),
