@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from controller_runtime.testing.rules import Kind, Outcome
+from tests.simulation.hand import merged
 from tests.simulation.ordinary.apps import Apps, app
 from tests.simulation.year.cluster import DAY, HOUR, MINUTE, story
 from tests.simulation.year.host import Host
@@ -173,12 +174,18 @@ async def test_a_canary_passes_only_after_a_whole_soak_without_a_crash(cluster):
     assert (cluster.approved, cluster.reached) == ([], [canary])
 
 
+@pytest.mark.parametrize("limit", ["policy", "budget"])
 @story(2)
-async def test_an_automatic_rollback_names_the_unreachable_node_immediately(cluster):
-    await cluster.running(driver(OLD_DRIVER, onHalt="Rollback"))
+async def test_an_automatic_rollback_names_the_unreachable_node_immediately(cluster, limit):
+    def recipe(version):
+        *policies, cr = driver(version, onHalt="Rollback")
+        plain = {"deploymentPolicy": None, "prePullImages": None, "interruptionBudget": {"count": 1}}
+        return [*policies, cr] if limit == "policy" else [merged(cr, {"spec": plain})]
+
+    await cluster.running(recipe(OLD_DRIVER))
     dead = cluster.nodes[1]
     cluster.on("uncordoned", Host.stop, dead, after=5 * MINUTE)
-    await cluster.apply(driver(NEW_DRIVER, onHalt="Rollback"))
+    await cluster.apply(recipe(NEW_DRIVER))
     await cluster.reach(lambda: cluster.condition("gpu-driver", "RolledBack"))
     await cluster.wait(2 * MINUTE)
 
