@@ -19,9 +19,11 @@ from nodewright.engine.constraints.interface import Situation
 from nodewright.engine.deletion import plan as deletion
 from nodewright.engine.deletion.leftovers import homeless_jobs, leavers, leaving_picks, stale_metadata
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
+from nodewright.engine.health._down import too_many_down
 from nodewright.engine.health.review import review_rollout
 from nodewright.engine.history.inherited import plan_inherited
 from nodewright.engine.history.plan import plan_history
+from nodewright.engine.node._readiness import gives_up_at
 from nodewright.engine.rollout.compartments import Layout
 from nodewright.engine.rollout.predecessors import Turn, complete_by_state, is_deleting
 from nodewright.engine.status.rollback import is_unannounced
@@ -87,7 +89,8 @@ class Engine:
         )
 
         # 2. Apply constraints.
-        review = review_rollout(context, nodes.checked, batches.cohorts, batches.layout, batches.common.new)
+        down = nodes.facts.keys() & cache.down
+        review = review_rollout(context, nodes.checked, batches.cohorts, batches.layout, batches.common.new, down)
         situation = Situation(
             cache.scope,
             snapshot,
@@ -106,6 +109,7 @@ class Engine:
             layout=batches.layout if isinstance(batches.layout, Layout) else None,
             rollout=batches.common.rollout,
             exceeded=self._cache.ledger.exceeded(),
+            downs=too_many_down(context, nodes.facts, down) if review is None else review.downs,
         )
         holds = apply_constraints(situation)
 
@@ -137,6 +141,7 @@ class Engine:
             *inspections.deadlines,
             *leaving.deadlines(now),
             *nodes.checked.deadlines,
+            *(at for name in down if (at := gives_up_at(nodes.facts[name], self._settings)) > now),
             configmaps.wake_at,
         )
         return Plan(

@@ -33,6 +33,8 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     in_soak: bool = msgspec.field(default=False, name="inSoak")
     as_before: tuple[str, ...] = msgspec.field(default=(), name="asBefore")
     """All failing checks, if each failed at least as badly before the change (UNA-2)."""
+    shared: bool = False
+    """The result is unknown because unchanged nodes have begun to fail the check too (HLT-6)."""
 
     def __str__(self) -> str:
         return f"check {self.check}: {self.message}"
@@ -108,6 +110,10 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """Set in phase `passed` if a check failed before the change, as in a first install (UNA-2)."""
     capacity: dict[str, str] = {}
     """The capacity before the change, of each checked resource whose baseline is 0 (GUA-4)."""
+    passed_boot: str = ""
+    """Set in phase `passed`: the boot ID that the node is expected to keep for an hour (UNA-10)."""
+    crashed: float = 0.0
+    """When the operator last saw a reboot that nobody ordered, from the soak on, in seconds since the epoch."""
 
     @property
     def is_watched(self) -> bool:
@@ -155,6 +161,7 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
                 unchanged=self.unchanged,
                 second_soak=self.second_soak,
                 cured=bool(self.failed_before),
+                crashed=self.crashed,
             )
         is_same_trial = phase in (Phase.SOAKING, Phase.FAILED)
         return msgspec.structs.replace(
@@ -170,6 +177,8 @@ class NodeHealth(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
             batch="",
             spared=False,
             recover_by="",
+            passed_boot="",
+            crashed=self.crashed if is_same_trial else 0.0,
             lapses=self.lapses if is_same_trial else 0,
             second_soak=self.second_soak and is_same_trial,
         )

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from nodewright.api import keys
+from nodewright.model._down import DownNode
 from nodewright.model.snapshot import CR, Objects
 
 FILE: Final = "record.json"
@@ -149,6 +150,16 @@ class HealthRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """With recurring work, the rollout whose passes earn the tolerance (DAY-3)."""
     proven: tuple[str, ...] = ()
     """The compartments in which a node has passed. Failures elsewhere get no earned tolerance (UNA-1)."""
+    down: dict[str, DownNode] = {}
+    """By Node UID (UNA-10)."""
+    down_cleared: float = 0.0
+    """Reboots and deleted nodes up to this time no longer count (UNA-10)."""
+    down_resumed: str = ""
+    """Identifies the last `resume` command that set `down_cleared`."""
+    needs_resume: bool = False
+    """Such reboots or deleted nodes are among those that stop the rollout."""
+    controls: dict[str, tuple[str, ...]] = {}
+    """A few unchanged nodes, each with the checks that it has been seen to pass (HLT-6)."""
 
     @property
     def counted(self) -> dict[str, FailedNode]:

@@ -94,13 +94,11 @@ async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Ch
     if spec.health is None:
         return None, ""
     record, present = await _record(session, name)
-    if record is None or not record.halted:
+    if record is None or not (record.halted or record.needs_resume):
         return None, ""
     failed = sorted(each.name for uid, each in record.counted.items() if uid in present)
     note = ""
-    if len(failed) > spec.health.max_failed + record.passes * spec.health.max_failed_percent // 100 * (
-        not record.series
-    ):
+    if len(failed) > spec.health.max_failed + record.tolerance:
         note = (
             f"the rollout stays halted: it still has {counted(len(failed), 'failed node')} ({shortened(failed, 10)}) "
             f"and maxFailed is {spec.health.max_failed}; apply a fix, or use: "
@@ -109,6 +107,8 @@ async def resumption(session: Session, cr: NodeWrightObject) -> tuple[changes.Ch
     values = {keys.RESUMED: f"{record.revision}/{record.failures}", keys.RESUMED_AT: datetime.now(UTC).isoformat()}
     gone = len(record.counted) - len(failed) + len(record.lost)
     done = f"{'still halted' if note else 'resumed'}; {counted(gone, 'deleted node')} no longer counted"
+    if not record.halted:
+        done = "resumed; unexpected reboots and deleted nodes no longer count, and nodes that are still down do"
     return changes.of_annotations(cr, values, done), note
 
 

@@ -15,6 +15,7 @@ from nodewright.engine.cache.configmaps import NodeConfigMaps
 from nodewright.engine.cache.outcomes import OutcomeCache
 from nodewright.engine.disruption.gate import Gate
 from nodewright.engine.inspections.index import InspectionIndex
+from nodewright.engine.node._readiness import down_since
 from nodewright.engine.node.config_changes import ConfigTarget
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
@@ -63,6 +64,7 @@ class NodeCache:
         self.metadata_names: set[str] = set()
         self.warned: set[str] = set()
         self.overtaking: set[str] = set()
+        self.down: set[str] = set()
         self.configured = 0
         self.inspections = InspectionIndex(scope)
         self.with_config = Counter[str]()
@@ -226,6 +228,8 @@ class NodeCache:
         if facts.inspected is not None:
             self.inspections.update(facts, present=step > 0)
         self.configured += step * facts.configured
+        if down_since(facts.node):
+            (self.down.add if step > 0 else self.down.remove)(facts.name)
         if facts.stage_warnings:
             (self.warned.add if step > 0 else self.warned.remove)(facts.name)
         if facts.pick is not None and facts.pick.overtook:

@@ -11,6 +11,7 @@ from typing import Final
 
 from nodewright.engine.constraints import (
     _common_faults,
+    _nodes_down,
     busy_nodes,
     canaries,
     deferred_drains,
@@ -41,6 +42,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     predecessors.hold,
     resetting.hold,
     health.hold,
+    _nodes_down.hold,
     _common_faults.hold,
     other_controllers.hold,
     devices.hold,

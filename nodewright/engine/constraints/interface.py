@@ -16,6 +16,7 @@ from nodewright.engine.rollout.decisions import Decided
 from nodewright.engine.rollout.membership import membership_of
 from nodewright.engine.rollout.predecessors import Turn
 from nodewright.engine.rollout.review import Review
+from nodewright.model._down import Downs
 from nodewright.model.deferrals import Deferrals
 from nodewright.model.hooks import HookCall
 from nodewright.model.pick import is_unfinished
@@ -149,6 +150,8 @@ class Situation:
     rollout: int = 0
     exceeded: Mapping[str, tuple[int, AbstractSet[str]]] = field(default_factory=dict)
     """The MaintenancePolicies that are over their limit, each with that limit and its unavailable nodes."""
+    downs: Downs | None = None
+    """Set while too many nodes are down after their change (UNA-10)."""
 
     def candidates(self) -> Sequence[NodeFacts]:
         """Return the nodes that will start now, in order, unless this constraint or a later one blocks them.

@@ -18,16 +18,22 @@ MOST_CHANCES: Final = 3
 
 
 def with_reboot_lapse(before: NodeHealth, state: NodeHealth, node: NodeFacts, now: float) -> NodeHealth:
-    """Count a reboot that nobody ordered, if no check has noticed it. `state` has the current boot ID."""
-    if state.phase is not Phase.SOAKING or not (before.boot and before.boot.id and state.boot and state.boot.id):
+    """Start the soak again after a reboot that nobody ordered. It is a lapse, unless a check has already counted it."""
+    if state.phase is not Phase.SOAKING or not _has_crashed(before, state, node):
         return state
-    is_ordered = not state.since or state.rebooted != before.rebooted or node.node.spec.unschedulable
-    if before.boot.id == state.boot.id or is_ordered or state.failing_since or node.has_notice:
+    state = replace(state, since=rfc3339(math.ceil(now)))
+    if state.failing_since or (state.failure is not None and state.failure.shared):
         return state
     failure = Failure("Ready", "the node rebooted", in_soak=True)
-    return replace(
-        state, lapses=state.lapses + 1, failing_since=rfc3339(math.ceil(now)), passing_since="", failure=failure
-    )
+    return replace(state, lapses=state.lapses + 1, failing_since=state.since, passing_since="", failure=failure)
+
+
+def _has_crashed(before: NodeHealth, state: NodeHealth, node: NodeFacts) -> bool:
+    """Whether a soaking node has a new boot ID, although nobody ordered a reboot. `state` has the current one."""
+    if not (node.verdict.is_on_trial and before.boot and before.boot.id and state.boot and state.boot.id):
+        return False
+    is_ordered = not state.since or state.rebooted != before.rebooted or node.node.spec.unschedulable
+    return before.boot.id != state.boot.id and not (is_ordered or node.has_notice)
 
 
 def with_lapse(state: NodeHealth, result: Result) -> NodeHealth:

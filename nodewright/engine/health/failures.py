@@ -59,6 +59,8 @@ def carried_over(context: Context, stored: HealthRecord, facts: Facts) -> Health
         },
         proving=stored.proving,
         spent=stored.spent,
+        down_cleared=stored.down_cleared,
+        down_resumed=stored.down_resumed,
         resumed=_resume_order(context.revision, context.cr.meta.annotations)[1],  # of an earlier turn of this revision
     )
 

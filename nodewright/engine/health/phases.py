@@ -17,6 +17,8 @@ from nodewright.api.health import Health
 from nodewright.api.status import Status
 from nodewright.engine.disruption.cordon import release, takes
 from nodewright.engine.health import _evidence, blips
+from nodewright.engine.health._controls import Outages
+from nodewright.engine.health._down import crash_time, with_late_reboot
 from nodewright.engine.health.borrowed_baseline import against_failed_nodes
 from nodewright.engine.health.freshness import with_old_reports
 from nodewright.engine.health.old_faults import with_excuses, with_recheck
@@ -40,8 +42,10 @@ from nodewright.model.reason import Code
 from nodewright.model.times import LAST_TIME, rfc3339
 
 _NOT_REBOOTED: Final = Failure("RebootNotConfirmed", "the node did not reboot: its boot ID is unchanged")
-_REMOVED_WITHIN: Final = 3600.0
-"""An announced removal ends the wait by itself, so it stalls the rollout only this much later (OTH-2)."""
+_ENDS_WITHIN: Final = 3600.0
+"""An announced removal or an outage ends the wait by itself, so it stalls the rollout only this much later."""
+_POLL_SECONDS: Final = 15.0
+"""A check that passes again on an unchanged node triggers no reconcile."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +61,9 @@ class Checked:
     calls: set[HookCall] = field(default_factory=set)
     excused: set[str] = field(default_factory=set)
     """The nodes that have failed as they did before their change (UNA-2)."""
+    crashed: set[str] = field(default_factory=set)
+    """The nodes that have had a reboot that nobody ordered (UNA-10)."""
+    outages: Outages | None = None
 
 
 def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
@@ -65,13 +72,23 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
     if health is None or context.scope.deleting:
         return Checked(facts)
     facts = with_earlier_health(context, facts)
-    checked, changed, as_before = Checked(facts), {}, []
+    checked, changed, as_before = Checked(facts, outages=Outages(context, health, facts)), {}, []
     for name, node in facts.items():
-        if node.health is None or node.health.phase is Phase.PASSED or node.rebooted:
+        if (before := node.health) is None:
             continue
-        state = with_old_reports(context, health, node, node.health)
+        if before.crashed:
+            checked.crashed.add(name)
+        if before.phase is Phase.PASSED:
+            if before.passed_boot != node.node.status.node_info.boot_id and before.passed_boot:
+                changed |= _after_late_reboot(context, node, before)
+            continue
+        if node.rebooted:
+            continue
+        state = with_old_reports(context, health, node, before)
         if context.mode is Mode.RUN and not node.ignored:
-            state = blips.with_reboot_lapse(node.health, state, node, context.now)
+            if blips._has_crashed(before, state, node):
+                state = replace(state, crashed=crash_time(context, node, state))
+            state = blips.with_reboot_lapse(before, state, node, context.now)
             state = _with_obstacle(context, health, node, _with_silence(context, node, state), checked)
         if _is_withdrawn(context, node, state):
             pass  # without a soak it would pass now, and lose the baseline that its rollback is checked against
@@ -83,11 +100,18 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
             changed[name] = with_health(node, state)
         if state.failure is not None and state.failure.as_before:
             as_before.append(name)
+    checked.crashed.update(name for name, node in changed.items() if node.health and node.health.crashed)
     facts = {**facts, **changed} if changed else facts
     if excused := with_excuses(context, health, facts, as_before):
         facts = {**facts, **excused}
     checked.excused.update(name for name in as_before if (it := facts[name].health) and it.is_excused)
     return dataclasses.replace(checked, facts=facts)
+
+
+def _after_late_reboot(context: Context, node: NodeFacts, before: NodeHealth) -> dict[str, NodeFacts]:
+    if (state := with_late_reboot(context, node, before)) is before:
+        return {}
+    return {node.name: replace(node, health=state, at_rest=node.at_rest and replace(node.at_rest, health=state))}
 
 
 def _with_silence(context: Context, node: NodeFacts, state: NodeHealth) -> NodeHealth:
@@ -166,8 +190,17 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         return state  # the patch that completes the last package always says `verifying`
     if owes_reboot(context.scope, node) and not node.has_notice:
         return state.entering(Phase.FAILED, since=rfc3339(context.now), failure=_NOT_REBOOTED)
+    return _check(context, health, node, state, checked)
+
+
+def _check(context: Context, health: Health, node: NodeFacts, state: NodeHealth, checked: Checked) -> NodeHealth:
+    """Run the checks of a node that is verifying or soaking, and return its next state."""
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)
+    if not node.has_notice and _is_shared(node, result, checked):
+        return _in_outage(context, health, node, state, result, checked)
+    if state.failure is not None and state.failure.shared and result.verdict is not Verdict.PENDING:
+        state = state.entering(state.phase, since=_stamp(context.now))  # the node gets its whole time after the outage
     if result.verdict is Verdict.PASSES and is_new(node):
         result = against_failed_nodes(context, health, node, state, checked.facts)
     if node.hold is not None and result.verdict is Verdict.PASSES:
@@ -195,7 +228,7 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
         after = replace(after, recover_by=_stamp(deadline))
     if result.verdict in (Verdict.PENDING, Verdict.UNKNOWN):
         deadline = seconds(state.since) + health.timeout_seconds + (health.soak_seconds if soaks else 0)
-        deadline += _REMOVED_WITHIN if node.has_notice else 0
+        deadline += _ENDS_WITHIN if node.has_notice else 0
         if deadline <= context.now:
             if obstacle and not node.has_notice and _can_tolerate_more(context, health, node, checked.facts.values()):
                 failure = Failure(
@@ -208,9 +241,29 @@ def _advance(context: Context, health: Health, node: NodeFacts, state: NodeHealt
     return after
 
 
+def _is_shared(node: NodeFacts, result: Result, checked: Checked) -> bool:
+    outages = checked.outages
+    return result.verdict is Verdict.FAILS and outages is not None and outages.explain(node, result.check)
+
+
+def _in_outage(
+    context: Context, health: Health, node: NodeFacts, state: NodeHealth, result: Result, checked: Checked
+) -> NodeHealth:
+    """Return the state of a node whose check unchanged nodes have begun to fail too (HLT-6)."""
+    soaks, text = state.phase is Phase.SOAKING, f"{result.message}; unchanged nodes have begun to fail this check too"
+    failure = Failure(result.check, text, unknown=True, in_soak=soaks, shared=True)
+    if context.now >= seconds(state.since) + health.soak_seconds * soaks + _ENDS_WITHIN:
+        checked.unknown[node.name] = failure
+    checked.deadlines.append(context.now + _POLL_SECONDS)
+    return replace(state, passing_since="", failing_since="", failure=failure)
+
+
 def _recover(context: Context, health: Health, node: NodeFacts, state: NodeHealth, checked: Checked) -> NodeHealth:
     checked.calls.update(hook_calls(health, node, state, context.snapshot))
     result = run_checks(health, node, state, context.snapshot)
+    if _is_shared(node, result, checked):  # the outage reached this node first
+        state = replace(state.entering(Phase.SOAKING, since=_stamp(context.now)), second_soak=True)
+        return _in_outage(context, health, node, state, result, checked)
     if context.now < (deadline := seconds(state.recover_by)):
         checked.deadlines.append(deadline)
     elif result.verdict is Verdict.PENDING and not context.snapshot.lists_checked_pods:
@@ -315,7 +368,9 @@ def _soak(
 
 
 def _passed(context: Context, node: NodeFacts, state: NodeHealth) -> NodeHealth:
-    return replace(state.entering(Phase.PASSED, since=rfc3339(context.now)), cordoned=_stays_cordoned(context, node))
+    passed = state.entering(Phase.PASSED, since=rfc3339(context.now))
+    boot = "" if state.unchanged else node.node.status.node_info.boot_id
+    return replace(passed, cordoned=_stays_cordoned(context, node), passed_boot=boot)
 
 
 def _stays_cordoned(context: Context, node: NodeFacts) -> bool:

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.engine.health import _evidence
+from nodewright.engine.health._controls import with_controls
+from nodewright.engine.health._down import with_downs
 from nodewright.engine.health.approvals import spend, with_approvals
 from nodewright.engine.health.borrowed_baseline import passed_with_less
 from nodewright.engine.health.failures import carried_over, with_failures
@@ -25,11 +27,16 @@ from nodewright.workloads.claims import owner_reference
 
 
 def review_rollout(
-    context: Context, checked: Checked, cohorts: Cohorts, layout: Layout | Reason, new: Collection[str]
+    context: Context,
+    checked: Checked,
+    cohorts: Cohorts,
+    layout: Layout | Reason,
+    new: Collection[str],
+    down: Collection[str] = (),
 ) -> Review | None:
     """Decide whether the rollout is halted or needs an approval. Return None if the spec has no `health`.
 
-    `layout` is a Reason while the DeploymentPolicy is unusable.
+    `layout` is a Reason while the DeploymentPolicy is unusable. `down` are the nodes that are not Ready.
     """
     health, cr, facts = context.scope.spec.health, context.cr, checked.facts
     if health is None:
@@ -50,7 +57,8 @@ def review_rollout(
     record = with_halt(health, record, checked, cohorts)
     if has_lost_too_many(context, record, layout):
         record = replace(record, halted=True, provisional=False)
-    record = with_completion(record, cohorts)
+    record = with_controls(context, health, with_completion(record, cohorts), facts, cohorts)
+    record, downs = with_downs(context, record, facts, checked.crashed.union(down))
     is_stored = (
         record.failed.keys() <= before.failed.keys()
         and record.lost in ((), before.lost)
@@ -62,7 +70,9 @@ def review_rollout(
     is_orphan = stored is not None and not stored.metadata.owner_references  # as after a restore (OTH-4)
     writes = () if record == before and not is_orphan else (_write(context, record),)
     suspect = passed_with_less(context, health, facts) if record.halted else ()
-    return Review(record, is_stored, unapproved, checked.unknown, writes, tolerated_nodes(record, checked), suspect)
+    return Review(
+        record, is_stored, unapproved, checked.unknown, writes, tolerated_nodes(record, checked), suspect, downs
+    )
 
 
 def _write(context: Context, record: HealthRecord) -> ConfigMapWrite:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.rollout.membership import membership_of
+from nodewright.model._down import Downs
 from nodewright.model.health import FAILED_EARLIER, Failure
 from nodewright.model.health_record import FailedNode, HealthRecord
 from nodewright.model.node_plan import ConfigMapWrite
@@ -25,6 +26,7 @@ class Review:
     """The failed nodes that say nothing against the revision (UNA-1, UNA-2)."""
     suspect: tuple[str, ...] = ()
     """The new nodes that passed before the halt, with less than the failed nodes had (UNA-7)."""
+    downs: Downs | None = None
 
 
 def is_present(uid: str, failed: FailedNode, facts: Mapping[str, NodeFacts]) -> bool:

@@ -7,6 +7,7 @@ from typing import Final
 from nodewright.api.status import Status
 from nodewright.engine.disruption.deferred import may_defer
 from nodewright.engine.disruption.drain import Phase
+from nodewright.engine.node._readiness import gives_up_at
 from nodewright.engine.node.facts import Outcome
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unresponsive import WAY_OUT, is_silent, stalls_at
@@ -75,6 +76,9 @@ def _stalls_when_idle(result: PassResult, malformed: list[str], stuck: Wanted | 
             nodes = first_names(change.stuck, "node")
             text = f"the new configMap of package {name} waits for {nodes}, where no stage can run"
             yield _advising(Code.CONFIG_HELD, text)
+    nodes_left = result.facts.items() if result.outcomes.statuses[Status.BLOCKED] else ()
+    if dead := [name for name, node in nodes_left if 0 < gives_up_at(node, result.scope.settings) <= result.now]:
+        yield _advising(Code.UNRESPONSIVE, f"the change cannot reach {first_names(dead, 'node')}: not Ready")
 
 
 def _advising(code: Code, problem: str) -> Wanted:

@@ -18,6 +18,7 @@ from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.package_configmaps import ConfigMaps
 from nodewright.model.outcome import Mode, NodeOutcomes
 from nodewright.model.plan import StatusDraft
+from nodewright.model.reason import Code
 
 
 def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> StatusDraft:
@@ -64,6 +65,8 @@ def pass_result(
         overall = Status.PAUSED if context.mode is Mode.PAUSED else Status.DISABLED  # the edit has not run (ROL-21)
     if overall is Status.COMPLETE and any(each.type == "RolloutStopped" for each in holds.conditions):
         overall = Status.ERRORING  # the nodes that halted the rollout are gone (GUA-1)
+    if overall is Status.COMPLETE and any(each[:2] == ("Stalled", Code.NODES_DOWN) for each in holds.conditions):
+        overall = Status.ERRORING  # UNA-10
     # A complete node that still has its cordon is in progress (ROL-10), so the rollout is not over.
     is_over = overall is Status.COMPLETE and _all_complete(facts)
     if overall is Status.COMPLETE and scope.rollback is not None:

@@ -24,10 +24,12 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.owed import is_through
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import is_silent
+from nodewright.engine.status.conditions import condition_of
 from nodewright.model.health_record import stored_record
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import ConfigMap, owner_uid
 from nodewright.model.outcome import Mode
+from nodewright.model.reason import Code
 from nodewright.model.snapshot import CR, Snapshot
 from nodewright.model.wait import wait_of
 from nodewright.model.write_key import node_key
@@ -194,8 +196,10 @@ def _change(
 def _needs_fix(scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts]) -> bool:
     """Whether a configuration change may be applied before all nodes have finished, because it may be a fix (HLT-2).
 
-    That is so if a health check has failed, the rollout is halted, or a batch waits for an approval.
+    That is so if a health check has failed, the rollout is halted, a batch waits for an approval, or nodes are down.
     """
+    if condition_of(snapshot.cr.published, "Waiting").get("reason") == Code.NODES_DOWN:
+        return True
     if scope.spec.health is None:
         return False
     record = stored_record(snapshot.cr, snapshot.objects)

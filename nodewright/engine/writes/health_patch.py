@@ -134,7 +134,9 @@ def health_reason(context: Context, facts: NodeFacts) -> Reason | None:
     if not state.since:
         text = f"{phase} is suspended while a stage ends or another NodeWright disrupts the node"
         return Reason(code, text, "that disruption ends, which restarts the health timers", command=command)
-    if state.failure is not None and state.failure.unknown:
+    if state.failure is not None and state.failure.shared:
+        text, release = f"{phase}: {state.failure}", "the check passes again on this node or on the unchanged ones"
+    elif state.failure is not None and state.failure.unknown:
         text, release = f"{phase}: {state.failure}", f"the hook responds, or you run: {accept}"
     elif state.failure is not None:
         soaks = state.phase is Phase.SOAKING

@@ -8,6 +8,7 @@ from typing import Final
 
 from nodewright.api import keys
 from nodewright.api.status import Status
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.predecessors import complete_by_state, is_deleting, is_held, selects, sort_key
 from nodewright.model.membership import has_completed
 from nodewright.model.objects import Node
@@ -27,6 +28,8 @@ def bystanders(old: Node, new: Node, crs: Collection[CR]) -> set[str]:
     """
     if len(crs) < 2 or _lasting(old) != _lasting(new):
         return set()
+    if not (old.spec.unschedulable or new.spec.unschedulable) and is_ready(old) != is_ready(new):
+        return set()  # any of their changes may be the cause (UNA-10)
     before, after = old.metadata.annotations, new.metadata.annotations
     changed = {key.partition("_")[2] for key, _ in before.items() ^ after.items()}
     working = [sort_key(cr) for cr in crs if _status(cr, new) == Status.IN_PROGRESS and not is_held(cr)]

@@ -78,12 +78,15 @@ def checking(change: Change[Node], cr_named: Callable[[str], CR | None]) -> list
     names = [key.removeprefix(keys.HEALTH_PREFIX) for key in annotations if key.startswith(keys.HEALTH_PREFIX)]
     if not names or (old.status == new.status and keys.own(old.metadata.annotations) == keys.own(annotations)):
         return []
+    has_rebooted = old.status.node_info != new.status.node_info
     may_be_suspect = _foreign_conditions(old) != _foreign_conditions(new)
     return [
         name
         for name in names
         if cr_named(name) and (health := health_of(name, new))
-        if health.is_watched or (may_be_suspect and health.phase is Phase.CHANGING)
+        if health.is_watched
+        or (may_be_suspect and health.phase is Phase.CHANGING)
+        or (has_rebooted and health.passed_boot)
     ]
 
 

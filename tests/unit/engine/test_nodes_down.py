@@ -1,0 +1,238 @@
+"""Nodes that go down after their change stop it (UNA-10)."""
+
+import re
+import string
+
+import pytest
+from msgspec.structs import replace
+
+from nodewright.engine.node.progress import seconds
+from nodewright.model.node_history import changes_of
+from nodewright.model.objects import CORDON_TAINT
+from tests.unit.engine.guarded_world import MARKED, REBOOTS, Guarded
+from tests.unit.engine.health_world import DRAINS
+from tests.unit.engine.world import CR_NAME, package
+
+DOWN, HOUR = "NodesDownAfterChange", 3600
+
+
+class Paced(Guarded):
+    """The first `changed` nodes have finished. Nodes y and z start at `go`."""
+
+    def __init__(self, changed=2, *, health=False, **fields):
+        super().__init__(string.ascii_lowercase[:changed] + "yz")
+        self.more = {"health": {"stableFor": "0s"}} if health else {}
+        for name in "yz":
+            self.ignore(name)
+        self.edit(**fields)
+        self.wait(10)
+
+    def edit(self, version="1.0.0", **fields):
+        self.plain(version, pkg={} | fields, count=30, **self.more)
+
+    def stop(self, names):
+        for name in names:
+            self.boot(name, "old", ready="Unknown")
+            self.taint(name, ("node.kubernetes.io/unreachable", "NoSchedule"))
+        self.run()
+
+    def back(self, names, boot="old"):
+        for name in names:
+            self.boot(name, boot)
+            self.taint(name)
+        self.run()
+
+    def cordon(self, names):
+        for name in names:
+            node = self.nodes[name]
+            taints = (*node.spec.taints, replace(CORDON_TAINT, time_added=self.stamp()))
+            self.nodes[name] = replace(node, spec=replace(node.spec, unschedulable=True, taints=taints))
+
+    def go(self):
+        """Whether a further node starts, under a new leader."""
+        self.restart()
+        for name in "yz":
+            self.ignore(name, on=False)
+        self.wait(10)
+        return "z" in self.ran()
+
+    def resume(self):
+        self.order(**{"resumed-at": self.version()})
+
+
+both = pytest.mark.parametrize("health", [False, True])
+
+
+@pytest.mark.parametrize(
+    ("changed", "down", "starts"), [(2, "a", True), (2, "ab", False), (19, "ab", False), (20, "ab", True)]
+)
+def test_more_than_one_node_and_more_than_a_tenth_stop_the_rollout(changed, down, starts):
+    """UNA-10."""
+    world = Paced(changed)
+    world.stop(down)
+    assert world.go() is starts
+
+
+@pytest.mark.parametrize(("after", "starts"), [(HOUR, False), (HOUR + 1, True)])
+def test_a_node_counts_for_an_hour_after_its_change(after, starts):
+    """UNA-10."""
+    world = Paced()
+    world.stop("a")
+    world.now = seconds(changes_of(CR_NAME, world.nodes["b"])[-1].ended) + after
+    world.stop("b")
+    assert world.go() is starts
+
+
+@both
+def test_a_finished_rollout_stalls_five_minutes_after_the_second_node_and_recovers_with_it(health):
+    """UNA-10."""
+    world = Paced(health=health)
+    world.go()
+    world.stop("a")
+    world.wait(100)
+    due = world.now + 300
+    world.stop("b")
+    world.wait(due - 1 - world.now)
+    assert (world.says("Ready"), world.says("Stalled")) == ("NodesConverged", None)
+    world.wait(1)
+    assert (world.says("Ready"), world.says("Stalled"), world.says("RolloutStopped")) == (None, DOWN, None)
+    assert "a (not Ready), b (not Ready)" in world.condition("Stalled")["message"]
+    world.back("b")
+    assert (world.says("Ready"), world.says("Stalled")) == ("NodesConverged", None)
+
+
+WAYS_OUT = {
+    "return": lambda it: it.back("a"),
+    "ignore": lambda it: it.ignore("a"),
+    "version": lambda it: it.edit("2.0.0"),
+    "image": lambda it: it.edit(image="registry.example/fixed", configMap={"a": "bad"}),
+    "configuration": lambda it: it.edit(configMap={"a": "fixed"}),
+}
+
+
+@both
+@pytest.mark.parametrize("way_out", WAYS_OUT)
+def test_each_way_out_lets_the_rollout_continue(health, way_out):
+    """UNA-10."""
+    world = Paced(health=health, configMap={"a": "bad"})
+    world.stop("ab")
+    assert (world.go(), world.reason("z").code, world.says("Waiting")) == (False, DOWN, DOWN)
+    WAYS_OUT[way_out](world)
+    assert world.go()
+
+
+@both
+@pytest.mark.parametrize("is_first", [True, False])
+def test_a_cordon_excuses_only_a_node_that_goes_down_after_it(health, is_first):
+    """UNA-10."""
+    world = Paced(health=health)
+    steps = [lambda: world.cordon("ab"), lambda: [world.boot(each, "old", ready="Unknown") for each in "ab"]]
+    for step in steps if is_first else steps[::-1]:
+        step()
+        world.wait(2)
+    assert world.go() is is_first
+
+
+@both
+def test_nodes_whose_removal_was_announced_stop_nothing(health):
+    """UNA-10."""
+    world = Paced(health=health)
+    for name in "ab":
+        world.taint(name, MARKED)
+        world.boot(name, "old", ready="Unknown")
+    assert world.go()
+
+
+def repaired(world, names):
+    world.stop(names)
+    for name in names:
+        world.taint(name, MARKED)
+        world.run()
+        world.delete_node(name)
+
+
+lasting = pytest.mark.parametrize(
+    "event", [repaired, lambda it, names: it.back(names, "new")], ids=["deleted", "crashed"]
+)
+
+
+@both
+@lasting
+def test_with_health_a_crash_and_a_deleted_node_count_until_a_resume(health, event):
+    """UNA-10."""
+    world = Paced(health=health)
+    event(world, "ab")
+    world.wait(48 * HOUR)
+    assert world.go() is not health
+    world.resume()
+    assert (world.go(), world.says("Stalled")) == (True, None)
+
+
+@lasting
+@pytest.mark.parametrize(("hours", "stalled"), [(23, DOWN), (25, None)])
+def test_single_accidents_add_up_only_within_a_day(event, hours, stalled):
+    """UNA-10."""
+    world = Paced(health=True)
+    event(world, "a")
+    world.wait(hours * HOUR)
+    world.go()
+    event(world, "z")
+    world.wait(400)
+    assert world.says("Stalled") == stalled
+
+
+def test_a_reboot_more_than_an_hour_after_the_change_is_no_crash():
+    """UNA-10."""
+    world = Paced(health=True)
+    world.wait(HOUR)
+    world.back("ab", "new")
+    assert world.go()
+
+
+@pytest.mark.parametrize(("apart", "starts"), [(59, True), (61, False)])
+def test_a_power_cut_that_also_hits_an_unchanged_node_needs_no_person(apart, starts):
+    """UNA-10."""
+    world = Paced(health=True)
+    world.wait(600)
+    later = world.now + apart
+    world.stop("ab")
+    world.now = later
+    world.stop("y")
+    assert not world.go()
+    world.back("aby", "new")
+    assert world.go() is starts
+
+
+def test_reboots_of_another_nodewright_stop_nothing_even_if_this_one_misses_their_cordons():
+    """UNA-10."""
+    world = Paced(health=True)
+    world.cr("other", packages={"kernel": package(**REBOOTS)}, priority=900)
+    world.run("other")
+    for name in "ab":
+        world.boot(name, "new")
+    world.run("other")
+    assert (world.status("a", "other"), world.cordoned()) == ("complete", [])
+    assert world.go()
+
+
+def test_a_node_that_is_only_draining_returns_to_service():
+    """UNA-10, GUA-3."""
+    world = Paced(**DRAINS)
+    world.add_pod("z", "app")
+    world.slow_pods.add("default/app")
+    assert (world.go(), world.cordoned()) == (False, ["z"])
+    world.stop("ab")
+    assert world.cordoned() == []
+
+
+def test_a_node_that_was_dead_from_the_start_is_named_after_the_stage_timeout():
+    """UNA-9."""
+    world = Paced()
+    due = world.now + HOUR
+    world.stop("y")
+    world.go()
+    world.wait(due - 1 - world.now)
+    assert world.says("Stalled") is None
+    world.wait(1)
+    assert world.says("Stalled") == "NodesUnresponsive"
+    assert "y" in re.findall(r"\w+", world.condition("Stalled")["message"])
