@@ -47,6 +47,8 @@ class Protection:
     """The agent's image. If the runtime can pull it before the change, it must afterwards too (RVT-10)."""
     is_applied: bool = False
     """`config` has succeeded, so a host without any trace of the package has lost the change."""
+    after_outage: bool = False
+    """The operator repeats a change that an outage has reverted (UNA-6)."""
 
 
 def variable(protections: Iterable[Protection]) -> dict[str, str]:

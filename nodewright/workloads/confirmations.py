@@ -122,6 +122,7 @@ def _protection(cr: CR, package: Package, entry: Entry, settings: PlanSettings) 
         interrupt=interrupt.type.value if interrupt else "",
         services=list(interrupt.services) if interrupt and interrupt.type is InterruptType.SERVICE else [],
         image="" if settings.package_image_pull_policy == "Never" else image,
+        after_outage=bool(entry.outage_retry),
     )
 
 

@@ -21,8 +21,8 @@ from nodewright.agent.declared.kinds import KINDS, TYPES, sources_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import Comparison, HostPackage, locked
-from nodewright.agent.declared.revert import confirmation, trial_boot, withdrawal
-from nodewright.agent.declared.revert.guard import guarded, obstacle
+from nodewright.agent.declared.revert import _kernel_trial, confirmation, trial_boot, withdrawal
+from nodewright.agent.declared.revert.guard import _kernel_warnings, guarded, obstacle
 from nodewright.agent.declared.revert.store import Store
 from nodewright.agent.declared.system import uptime
 from nodewright.agent.declared.system.scripts import Script
@@ -37,6 +37,8 @@ from nodewright.agent.shutdown import Shutdown
 
 TERMINATION_LOG: Final = Path("/dev/termination-log")
 _ARGUMENTS: Final = "kernelArguments"
+_KERNEL_KINDS: Final = (os_updates.KIND, REBOOT_ITEM, *uptime.KINDS)
+"""The kinds of which a revert undoes only the choice of the kernel (RVT-11)."""
 _LONGEST_MESSAGE: Final = 1000
 
 
@@ -93,7 +95,10 @@ def inspect(invocation: Invocation, environment: Mapping[str, str], options: Opt
     machine.asked_at = options.asked_at
     package = HostPackage(machine, assignment.owner, declaration, assignment.peers)
     found = drift.report_of(package, show_content=options.show_content)
-    written = {each.item for each in found.changes} - {REBOOT_ITEM, "interrupt"} if assignment.reverts else set()
+    kinds = {each.item.partition("[")[0] for each in found.changes}
+    written = kinds - {*_KERNEL_KINDS, "interrupt"} if assignment.reverts else set()
+    if assignment.reverts and declaration.keys() & _KERNEL_KINDS:
+        found = replace(found, warnings=[*found.warnings, *_kernel_warnings(machine)])
     if written and (problem := obstacle(machine)):
         return Report("differs", [Change("revertAfter", "impossible", "the stage fails")], problem, found.warnings)
     if _ARGUMENTS in written:
@@ -213,8 +218,12 @@ def _run_mode(
         # A renamed package would otherwise take over items that were never tried, and have nothing to protect.
         for owner in package.predecessors() if Store(package.machine).changes("armed") else ():
             _withdraw(Store(package.machine), owner)
-        with guarded(package.machine, package.owner, protection, is_uninstall=invocation.stage == "uninstall"):
+        is_repair, has_updates = assignment.repair_except is not None, os_updates.KIND in package.declaration
+        own = _kernel_trial.Run(digest(package.declaration), is_repair, has_updates, assignment.undrained)
+        with guarded(package.machine, package.owner, protection, is_uninstall=invocation.stage == "uninstall", run=own):
             found = _apply(package, assignment, force=force)
+        if protection is not None and protection.interrupt == "reboot" and _kernel_trial.is_due(package.machine):
+            found.warnings = [*_kernel_warnings(package.machine), *found.warnings]
         if protection is not None and any(each.item == _ARGUMENTS for each in found.differences):
             found.warnings = [*dict.fromkeys([*trial_boot.warnings(package.machine), *found.warnings])]
         return found

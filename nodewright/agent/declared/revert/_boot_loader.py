@@ -1,4 +1,4 @@
-"""Which kernel the boot loader would start, and how to keep an earlier one as its default (RVT-5).
+"""Which kernel the boot loader would start, and how to keep an earlier one as its default (RVT-11).
 
 A kernel is named by its release, as `uname -r` prints it.
 """
@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Mapping
 from shlex import quote
-from typing import Final
+from typing import Any, Final
 
 from nodewright.agent import durable
 from nodewright.agent.declared.files import HEADER
@@ -47,10 +47,10 @@ def installed(machine: Machine) -> list[str]:
 def next_kernel(machine: Machine) -> str:
     """Return the kernel that the agent's next reboot starts, as a trial or not. Raises UnknownKernelError."""
     try:
-        images = _next_images(machine)
+        paths = _next_images(machine)
     except MenuError as error:
         raise UnknownKernelError(str(error)) from error
-    kernels, present = {_release(machine, each) for each in images}, installed(machine)
+    kernels, present = {_release(machine, each) for each in paths}, installed(machine)
     if len(kernels) != 1 or not kernels <= set(present):
         raise UnknownKernelError("the default boot entry does not name one kernel in /boot")
     if running(machine) not in present and f"-{running(machine)} " not in machine.text("/proc/cmdline"):
@@ -66,9 +66,8 @@ def keep_running(machine: Machine, instead_of: str, cause: str) -> None:
     try:
         if not has_grubby and not has_menu(machine):
             machine.run("update-grub")
-        text = pin_text(kernel, "" if has_grubby else entry_of(machine, kernel), instead_of, cause)
-        images = " ".join(sorted(f"/boot/{each.name}" for each in machine.path("/boot").glob("vmlinu[xz]-*")))
-        durable.write(machine.path(_pin_path(machine)), f"nodewright_known={quote(f'{images} ')}\n{text}")
+        text = pin_text(kernel, "" if has_grubby else entry_of(machine, kernel), instead_of, cause, {})
+        durable.write(machine.path(_pin_path(machine)), f"nodewright_known={quote(images(machine))}\n{text}")
         _set_default(machine, kernel)
         found = next_kernel(machine)
     except (MenuError, AgentError) as error:
@@ -79,7 +78,7 @@ def keep_running(machine: Machine, instead_of: str, cause: str) -> None:
 
 def release(machine: Machine, *, after_trial: bool = False) -> None:
     """Let the boot loader choose again. A kernel that failed its trial stays passed over, unless `after_trial`."""
-    if failed_trial(machine) and not after_trial:
+    if not (pin := _pin(machine)) or (pin["runs"] and pin["kept"] == running(machine) and not after_trial):
         return
     if kernels := list(passed_over(machine)):
         # The record outlasts its effect, so that a killed attempt is repeated.
@@ -106,12 +105,23 @@ def passed_over(machine: Machine) -> dict[str, str]:
 
 def failed_trial(machine: Machine) -> bool:
     """Whether a kernel is passed over because of its trial."""
-    return bool(tried_by(machine))
+    return bool(runs_since_trial(machine))
 
 
-def tried_by(machine: Machine) -> str:
-    """Return the package whose trial a kernel that is passed over has failed, or ""."""
-    return _pin(machine)["owner"] if passed_over(machine) else ""
+def runs_since_trial(machine: Machine) -> dict[str, list[str]]:
+    """Return each package's last declaration and change, beginning with those of the failed trial."""
+    return _pin(machine)["runs"] if passed_over(machine) else {}
+
+
+def note_runs(machine: Machine, runs: Mapping[str, list[str]]) -> None:
+    """Store what `runs_since_trial` returns."""
+    pin = _pin(machine)
+    durable.write(machine.path(PIN), machine.text(PIN).replace(json.dumps(pin), json.dumps({**pin, "runs": runs})))
+
+
+def images(machine: Machine) -> str:
+    """Return the paths of the installed kernels in a shell's order, each followed by a space."""
+    return "".join(f"/boot/{each.name} " for each in sorted(machine.path("/boot").glob("vmlinu[xz]-*")))
 
 
 def fallbacks(machine: Machine) -> set[str]:
@@ -131,12 +141,12 @@ def entry_of(machine: Machine, kernel: str) -> str:
     return boot_menu._name_for(config, custom, _variables(machine, "/boot/grub"), kernel)
 
 
-def pin_text(kept: str, entry: str, passed: str, cause: str, owner: str = "") -> str:
+def pin_text(kept: str, entry: str, passed: str, cause: str, runs: Mapping[str, list[str]]) -> str:
     """Return `PIN` without its first line, which lists the installed images as `nodewright_known`.
 
     `update-grub` runs it after each install, so the host takes a later kernel even if no agent ever returns.
     """
-    record = json.dumps({"kept": kept, "passed": passed, "cause": cause, "owner": owner})
+    record = json.dumps({"kept": kept, "passed": passed, "cause": cause, "runs": runs})
     return f"""{HEADER}# {record}
 case "$nodewright_known" in *"$(ls -v /boot/vmlinu[xz]-*[0-9]{_flavour(passed)} 2>/dev/null | tail -n 1) "*)
   if ls /boot/vmlinu[xz]-{quote(kept)} >/dev/null 2>&1; then GRUB_DEFAULT={quote(entry)} GRUB_SAVEDEFAULT=false; fi
@@ -144,7 +154,7 @@ esac
 """
 
 
-def _pin(machine: Machine) -> dict[str, str]:
+def _pin(machine: Machine) -> dict[str, Any]:
     found = re.search(r"^# (\{.*\})$", machine.text(_pin_path(machine)), re.MULTILINE)
     return dict(json.loads(found[1])) if found else {}
 
@@ -173,12 +183,12 @@ def _next_images(machine: Machine) -> list[str]:
 def _bls_images(machine: Machine, saved: Mapping[str, str]) -> list[str]:
     """GRUB lists these entries newest first, and starts the first if the saved one is gone."""
     files = sorted(machine.path("/boot/loader/entries").glob("*.conf"), key=lambda each: _order(each.stem))[::-1]
-    wanted, images = saved.get("next_entry") or saved.get("saved_entry"), []
+    wanted, paths = saved.get("next_entry") or saved.get("saved_entry"), []
     for place, file in enumerate(files):
         fields = dict(re.findall(r"^(\w+)[ \t]+(.*\S)", machine.text(machine.name(file)), re.MULTILINE))
         if place == 0 or wanted in (str(place), file.stem, fields.get("title", file.stem)):
-            images = [fields.get("linux", "")]
-    return images
+            paths = [fields.get("linux", "")]
+    return paths
 
 
 def _variables(machine: Machine, folder: str) -> dict[str, str]:

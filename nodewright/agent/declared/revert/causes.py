@@ -21,6 +21,8 @@ def message_of(store: Store, change: Change) -> str:
     facts, left = change.facts, _not_undone(change)
     undone = [each for each in facts["items"] if each not in left and f"{each} (its undo failed)" not in left]
     message = _cause(change, (change.text("why") or Change(store.path).text("reverting")).strip())
+    if change.has("kernel") and facts.get("kernel") and not change.text("failed"):
+        message += f"; kernel {facts['earlier_kernel']} stays the default"
     message += f"; not undone: {_listed(left)}" if left else ""
     message += f"; undone: {_listed(undone)}" if undone else ""
     if facts.get("repeated"):
@@ -39,6 +41,11 @@ def is_outage(change: Change) -> bool:
 
 def _cause(change: Change, why: str) -> str:
     facts = change.facts
+    if why == "trial" and change.has("kernel") and facts.get("kernel"):
+        tried = facts["kernel"] + " and the new kernel arguments" * change.has("arguments")
+        if change.has("came-up"):
+            return f"the host started with {tried}, but rebooted again before a pod confirmed that"
+        return f"the host did not come up with {tried}"
     if why == "trial" and change.has("came-up"):
         return "the host started with the new kernel arguments, but rebooted again before a pod confirmed them"
     if why in _CAUSES or not facts.get("broken"):

@@ -10,10 +10,12 @@ from nodewright.agent import durable
 from nodewright.agent.declared import entries
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import Stored
-from nodewright.agent.declared.revert import confirmation, probes, records
+from nodewright.agent.declared.revert import _boot_loader, _kernel_trial, confirmation, probes, records, trial_boot
 from nodewright.agent.declared.revert.steps import Steps
 from nodewright.agent.declared.revert.store import UNITS, Store
-from nodewright.agent.errors import AgentError
+from nodewright.agent.declared.system.os_packages import OsPackage
+from nodewright.agent.declared.updates.os_updates import OsUpdates
+from nodewright.agent.errors import AgentError, InterruptNeededError
 from nodewright.agent.revert_contract import DIRECTORY, Protection
 
 _PROGRAMS: Final = ("sh", "systemctl", "flock", "timeout", "sync", "cp", "mv", "rm", "sort", "grep")
@@ -21,7 +23,12 @@ _PROGRAMS: Final = ("sh", "systemctl", "flock", "timeout", "sync", "cp", "mv", "
 
 @contextlib.contextmanager
 def guarded(
-    machine: Machine, owner: str, protection: Protection | None, *, is_uninstall: bool = False
+    machine: Machine,
+    owner: str,
+    protection: Protection | None,
+    *,
+    is_uninstall: bool = False,
+    run: _kernel_trial.Run | None = None,
 ) -> Iterator[None]:
     """Run `config` or `uninstall`. The caller holds the agents' lock.
 
@@ -33,34 +40,59 @@ def guarded(
     if protection is None:
         yield
         return
-    guard = _Guard(store, protection, is_uninstall=is_uninstall)
+    guard = _Guard(store, protection, run or _kernel_trial.Run(), is_uninstall=is_uninstall)
     machine.before_item, machine.before_write = guard.before_item, guard.before_write
     try:
+        guard.begin()
         yield
+        guard.hold_due_kernel()  # a script may have installed one
     except BaseException:
         with contextlib.suppress(OSError):  # a full disk must not hide the item that filled it
-            guard.end()
+            guard.end(has_succeeded=False)
         raise
-    guard.end()
+    guard.end(has_succeeded=True)
 
 
 class _Guard:
-    def __init__(self, store: Store, protection: Protection, *, is_uninstall: bool) -> None:
+    def __init__(self, store: Store, protection: Protection, run: _kernel_trial.Run, *, is_uninstall: bool) -> None:
         self._store, self._protection, self._machine = store, protection, store.machine
-        self._is_uninstall = is_uninstall
+        self._run, self._is_uninstall = run, is_uninstall
         self._change = store.change(protection.owner)
         self._steps = Steps(store, self._change)
         ledger = self._machine.ledger
         self._records = {key: records.copy_of(each) for key, each in ledger.records.items()}
         self._before = {"declaration": ledger.declarations.get(protection.owner), "pending": list(ledger.pending)}
-        self._is_armed = False
+        self._is_armed = self._is_announced = False
+        self._has_trial: bool | None = None
+        self._updates: list[str] = []
         with store.locked():
             if self._change.has("armed"):  # an earlier attempt or edit: its first state is the last good one
                 self._arm()
 
+    def begin(self) -> None:
+        """Prepare the trial of a kernel that is installed already (RVT-11)."""
+        if _kernel_trial.is_rerun(self._machine, self._protection, self._run):
+            if self._run.skips_reboot:
+                raise InterruptNeededError("the trial boot of a kernel")
+            if self._hold_kernel():
+                _boot_loader.release(self._machine, after_trial=True)
+        self.hold_due_kernel()
+
+    def hold_due_kernel(self) -> None:
+        if self._protection.interrupt == "reboot" and _kernel_trial.is_due(self._machine):
+            self._hold_kernel()
+
     def before_item(self, item: Stored, is_restored: bool) -> None:
+        if isinstance(item, (OsUpdates, OsPackage)) and not is_restored:
+            self._hold_kernel()
+        if isinstance(item, OsUpdates):  # only their effect on the boot can be undone
+            self._updates += [] if is_restored else [item.label]
+            return
         change, earlier = self._change, self._records.get(item.key)
         with self._writing():
+            if not self._is_announced:
+                self._is_announced, seconds = True, self._protection.seconds
+                self._machine.output.say(f"the host reverts this change unless a pod confirms it in {seconds} s")
             facts = change.facts
             if earlier is not None and facts["records"].get(item.key, earlier) is not None:
                 records.keep_original(self._machine, change, item.key)
@@ -74,13 +106,35 @@ class _Guard:
                 self._change.note(files=sorted({*self._change.facts.get("files", ()), target}))
                 self._steps.before_write(target)
 
-    def end(self) -> None:
-        """Start the countdown."""
-        if self._is_armed:
-            with self._writing():
-                self._store.renew(self._change)
-                records.note_written(self._machine, self._change)
-                self._change.note(applied=self._machine.ledger.declarations.get(self._protection.owner))
+    def end(self, *, has_succeeded: bool) -> None:
+        """Start the countdown, if there is something to undo."""
+        if not self._is_armed:
+            return
+        store, change = self._store, self._change
+        with self._writing():
+            if change.has("kernel") and not _kernel_trial.settle(store, change, self._run, has_succeeded=has_succeeded):
+                self._steps._drop_kernel()
+                if not (change.facts["items"] or change.facts.get("files")):
+                    store.drop(change)
+                    store.tidy()
+                    return
+            store.renew(change)
+            records.note_written(self._machine, change)
+            kept = sorted({*change.facts.get("kept", ()), *self._updates})
+            change.note(applied=self._machine.ledger.declarations.get(self._protection.owner), kept=kept)
+
+    def _hold_kernel(self) -> bool:
+        """Keep the running kernel as the default, and return whether the host can try another."""
+        machine = self._machine
+        if self._has_trial is None and self._protection.interrupt == "reboot":
+            if not _boot_loader.has_menu(machine) and not _kernel_warnings(machine):
+                machine.run("update-grub")
+            self._has_trial = not _kernel_warnings(machine)
+            if self._has_trial:
+                with self._writing():
+                    self._steps._add_kernel()
+                    _kernel_trial.hold(self._store, self._change, self._run)
+        return bool(self._has_trial)
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[None]:
@@ -123,11 +177,21 @@ class _Guard:
         change.put("armed")
         store.start_timer()
         self._is_armed = True
-        self._machine.output.say(f"the host reverts this change unless a pod confirms it in {protection.seconds} s")
 
 
 def obstacle(machine: Machine) -> str:
     """Return why the host could not revert, or "". Writes nothing."""
+    lack = _lack(machine)
+    return lack and f"revertAfter: {lack}, so it could not revert; set revertAfter: 0s"
+
+
+def _kernel_warnings(machine: Machine) -> list[str]:
+    """Return a warning if a new kernel would get no trial. Writes nothing."""
+    problem = _lack(machine) or _kernel_trial.obstacle(machine)
+    return [trial_boot._no_kernel_trial(problem)] if problem else []
+
+
+def _lack(machine: Machine) -> str:
     missing = [each for each in _PROGRAMS if not machine.has(each)]
     if not machine.runs_systemd:
         problem = "does not run systemd"
@@ -137,4 +201,4 @@ def obstacle(machine: Machine) -> str:
         problem = f"loses {point} at a reboot"
     else:
         return ""
-    return f"revertAfter: the host {problem}, so it could not revert; set revertAfter: 0s"
+    return f"the host {problem}"

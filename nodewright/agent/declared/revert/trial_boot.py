@@ -1,4 +1,4 @@
-"""Tries new kernel arguments for one boot (RVT-5).
+"""Tries new kernel arguments, or a new kernel, for one boot (RVT-5, RVT-11).
 
 `update-grub` puts the new arguments into `grub.cfg` as usual. Before that, `FILE` makes a copy of the earlier entry the
 default. Only the interrupt's own boot starts the new one. Removing `FILE` confirms it.
@@ -15,16 +15,30 @@ from nodewright.agent.declared import entries
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import digest
+from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.revert.boot_menu import BootEntry, default_entry
 from nodewright.agent.declared.revert.grub_script import MenuError
 from nodewright.agent.declared.revert.store import Change, Store, as_lines, put
+from nodewright.agent.revert_contract import DIRECTORY
 
 FILE: Final = "/boot/grub/nodewright.cfg"
-UNDO: Final = ("update-grub", "sync -f /boot/grub", f"rm -f {FILE}", "sync -d /boot/grub")
 _CONFIG: Final = "/boot/grub/grub.cfg"
+_INITRAMFS: Final = "/boot/nodewright-initrd"
+_KERNEL_UNDO: Final = f"{DIRECTORY}/kernel.sh"
+"""Prints the entry that it has made the default, if any. Unless the menu then agrees, `FILE` stays."""
+UNDO: Final = (
+    f"entry=$([ ! -e {_KERNEL_UNDO} ] || sh -e {_KERNEL_UNDO})",
+    "update-grub",
+    f'[ -z "$entry" ] || grep -qF "set default=\\"$entry\\"" {_CONFIG}',
+    "sync -f /boot/grub",
+    f"rm -f {FILE} {_INITRAMFS}",
+    "sync -f /boot/grub",
+)
+_MARK: Final = " nodewright.earlier"
+"""Shows that the earlier entry has started, even if only the initramfs differs."""
 _CUSTOM: Final = "/boot/grub/custom.cfg"
 _SAVED: Final = "/boot/grub/grubenv"
-_TRIAL: Final = "nodewright-trial"
+_TRIAL: Final = _boot_loader.TRIAL_ENTRY
 _INCLUDE: Final = b'\nif [ -f "${prefix}/nodewright.cfg" ]; then source "${prefix}/nodewright.cfg"; fi\n'
 _DEFAULT: Final = 'if [ "${boot_once}" != true ]; then set default=nodewright-earlier; fi\n'
 _FALLBACK: Final = 'if [ -z "${fallback}" ]; then set fallback=0; fi\n'
@@ -45,12 +59,33 @@ def prepare(store: Store, change: Change) -> None:
         except MenuError as error:
             machine.notices.append(timer_only(str(error)))
             return
-        custom = entries.read(machine, _CUSTOM).content or b""
-        if _INCLUDE not in custom:
-            _write_custom(machine, custom + _INCLUDE)
-        put(machine.path(FILE), (HEADER + earlier + _FALLBACK + _DEFAULT).encode())
+        _hold(machine, HEADER + earlier + _FALLBACK)
     change.put("arguments")
     durable.remove(store.path / "trial")
+
+
+def _hold_kernel(machine: Machine, entry: BootEntry, initramfs: str) -> None:
+    """Keep this entry as the default, unless one is kept already. It uses the copy of `initramfs`, if one is named."""
+    text = machine.text(FILE).partition(_DEFAULT)[0] or HEADER + entry.copy("earlier") + _FALLBACK
+    text = re.sub(r"(?m)^\s*linux\w*\s+\S+", rf"\g<0>{_MARK}", text.replace(_MARK, ""))
+    if initramfs:
+        text = text.replace(initramfs.removeprefix("/boot"), _INITRAMFS.removeprefix("/boot"))
+    _hold(machine, text)
+
+
+def _hold(machine: Machine, earlier: str) -> None:
+    custom = entries.read(machine, _CUSTOM).content or b""
+    if _INCLUDE not in custom:
+        _write_custom(machine, custom + _INCLUDE)
+    put(machine.path(FILE), (earlier + _DEFAULT).encode())
+
+
+def _is_tried(change: Change) -> bool:
+    return change.has("arguments") or change.has("kernel")
+
+
+def _no_kernel_trial(obstacle: str) -> str:
+    return f"no trial boot for a new kernel, since {obstacle}; one that does not boot needs the console"
 
 
 def warnings(machine: Machine) -> list[str]:
@@ -76,6 +111,8 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
     is_over = _trial(store)[1] == word and _has_booted(store) and not is_new
     if not machine.path(FILE).exists() or store.is_reverting:
         return
+    has_kernel = machine.path(_boot_loader.EARLIER).exists()
+    no_trial = _no_kernel_trial if has_kernel else timer_only
     for change in store.changes("armed"):
         if not is_over:
             durable.remove(change.path / "came-up")
@@ -83,7 +120,7 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
             change.put("came-up")
     if is_over:
         if _has_new_arguments(store) and not _is_running(store):
-            machine.output.warn(timer_only("GRUB started its own entry instead"))
+            machine.output.warn(no_trial("GRUB started its own entry instead"))
         return
     added = f" nodewright.trial={word} panic=10"
     if machine.has("dracut"):
@@ -91,9 +128,11 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
     try:
         trial = _default_entry(machine).copy("trial", added)
     except MenuError as error:  # the menu has changed since `prepare`
-        machine.output.warn(timer_only(str(error)))
+        machine.output.warn(no_trial(str(error)))
         accept(machine)
         return
+    if has_kernel:  # GRUB would wait at its menu if it cannot load the image
+        trial = trial.removesuffix("}\n") + "boot\nreboot\n}\n"
     earlier = machine.text(FILE).partition(_DEFAULT)[0]
     put(machine.path(FILE), (earlier + _DEFAULT + trial).encode())
     for change in store.changes("armed"):
@@ -101,7 +140,10 @@ def begin(store: Store, interrupt: str, *, is_new: bool = False) -> None:
     machine.run("grub-reboot", _TRIAL)
     machine.flush()
     put(store.path / "trial", f"{machine.host.boot_id()} {word}\n".encode())
-    machine.output.say("the next boot tries the new kernel arguments; any later boot has the earlier ones")
+    if has_kernel:
+        machine.output.say(f"the next boot is a trial; any later boot has kernel {machine.text(_boot_loader.EARLIER)}")
+    else:
+        machine.output.say("the next boot tries the new kernel arguments; any later boot has the earlier ones")
 
 
 def has_failed(store: Store) -> bool:
@@ -111,7 +153,7 @@ def has_failed(store: Store) -> bool:
 
 def is_untried(store: Store, change: Change) -> bool:
     """Whether the change has arguments that the running kernel was not started with."""
-    return change.has("arguments") and store.machine.path(FILE).exists() and not _has_new_arguments(store)
+    return _is_tried(change) and store.machine.path(FILE).exists() and not _has_new_arguments(store)
 
 
 def accept(machine: Machine) -> None:
@@ -130,13 +172,19 @@ def accept(machine: Machine) -> None:
             os.pwrite(file.fileno(), b"#", place)
             os.fsync(file.fileno())
     machine.flush()
+    if machine.text(_boot_loader.EARLIER) not in ("", _boot_loader.running(machine)):
+        durable.remove(machine.path(_boot_loader.PIN))  # it has lapsed
+    tidy(machine)
 
 
 def tidy(machine: Machine) -> None:
-    """Remove our line from `custom.cfg` once it has no purpose."""
+    """Remove our line from `custom.cfg`, and the files of a kernel's trial, once they have no purpose."""
     custom = machine.path(_CUSTOM)
-    for each in (_CUSTOM, FILE):
+    for each in (_CUSTOM, FILE, _INITRAMFS):
         entries.tidy(machine, each)
+    for path in map(machine.path, (_boot_loader.EARLIER, _KERNEL_UNDO, _INITRAMFS)):
+        if path.exists() and not machine.path(FILE).exists():
+            durable.remove(path)
     if not machine.path(FILE).exists() and custom.is_file() and _INCLUDE in (content := custom.read_bytes()):
         _write_custom(machine, content.replace(_INCLUDE, b""))
 
@@ -171,7 +219,7 @@ def _differences(earlier: str, new: str) -> list[str]:
     return sorted(each for each in words if not re.search(r"""[$"'\\;]""", each))
 
 
-def _default_entry(machine: Machine) -> BootEntry:
+def _default_entry(machine: Machine, instead: str = "") -> BootEntry:
     """Return the entry to copy. Raises MenuError unless a trial is certain to work."""
     if machine.has("grubby"):
         raise MenuError("the host uses grubby")
@@ -183,7 +231,8 @@ def _default_entry(machine: Machine) -> BootEntry:
     if layers.code or layers.out.strip() or system.out.strip() not in _WRITABLE:
         disk = " ".join(layers.out.split() or system.out.split()) or "this disk"
         raise MenuError(f"GRUB cannot write to /boot/grub on {disk}")
-    return default_entry(machine.text(_CONFIG), machine.text(_CUSTOM).replace(_INCLUDE.decode(), ""), _saved(machine))
+    custom = machine.text(_CUSTOM).replace(_INCLUDE.decode(), "")
+    return default_entry(machine.text(_CONFIG), custom, _saved(machine), instead)
 
 
 def _saved(machine: Machine) -> dict[str, str]:
