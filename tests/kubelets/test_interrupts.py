@@ -112,8 +112,9 @@ def _is_cordoned(world: World, host: Host) -> bool:
 
 
 def _restarts(host: Host) -> list[str]:
-    """What was asked of the host's service manager."""
-    return host.read("/var/log/systemctl.log").splitlines() if host.exists("/var/log/systemctl.log") else []
+    """What was asked of the host's service manager, without the queries."""
+    lines = host.read("/var/log/systemctl.log").splitlines() if host.exists("/var/log/systemctl.log") else []
+    return [line for line in lines if not line.startswith(("is-", "show "))]
 
 
 def _boot_id(world: World, host: Host) -> str:
