@@ -41,6 +41,9 @@ class NodeChange(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     """Kept only until the change has ended."""
     taints: tuple[str, ...] | None = None
     """Set if the change undoes a withdrawn one: the keys of the taints that the node had when it began (RBK-5)."""
+    cause: str = ""
+    """The packages that had work, with the items that differed. It may hold text from the node."""
+    requested_by: str = ""
 
 
 _decoder = msgspec.json.Decoder(tuple[NodeChange, ...])

@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 
 from controller_runtime.testing.control_plane import ControlPlane
 from controller_runtime.transport import Client, load_config
@@ -30,7 +31,7 @@ def nodes(count):
     annotations, key = dict(world.nodes["pattern"].metadata.annotations), keys.node_state_key(CR_NAME)
     for number in range(count):
         state = {name: each | {"run": f"{number:08}"} for name, each in json.loads(annotations[key]).items()}
-        finding = {"about": "", "time": int(world.now) + number, "report": {"result": "same"}}
+        finding = {"about": "", "time": int(time.time()) - number % 600, "report": {"result": "same"}}
         own = {key: json.dumps(state), keys.inspect_key(CR_NAME): json.dumps(dict.fromkeys(PACKAGES, finding))}
         metadata = {"name": f"node-{number:05}", "annotations": annotations | own}
         yield {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": {"images": IMAGES}}

@@ -35,6 +35,7 @@ from nodewright.words import counted, shortened
 _COLUMNS: Final = tuple(map(Column, ("NAME", "NODE", "PACKAGE", "RESULT", "AGE", "ITEMS")))
 _PATIENCE: Final = DEADLINE_SECONDS + 30
 """`--now` gives up after this many seconds without a new result."""
+_DOWNLOAD_SECONDS: Final = 900
 _NODES_PER_SECOND: Final = 500
 _FAILED: Final = "failed"
 _REPAIRING: Final = "repairing"
@@ -144,7 +145,9 @@ async def _inspect(session: Session, found: Known, *, is_named: bool) -> None:
 
 async def _await_results(session: Session, scope: Scope) -> None:
     left: set[str] | None = None
-    deadline = time.monotonic() + _PATIENCE
+    downloads = any(each.recurs("osUpdates") for each in scope.spec.packages.values())
+    patience = _PATIENCE + _DOWNLOAD_SECONDS * downloads
+    deadline = time.monotonic() + patience
     while True:
         cr, nodes = (
             await in_effect(session, known(await session.nodewright(scope.name))),
@@ -155,7 +158,7 @@ async def _await_results(session: Session, scope: Scope) -> None:
             return
         if waiting != left:
             session.printer.note(f"{cr.name}: inspecting, {counted(len(waiting), 'node')} left")
-            left, deadline = waiting, time.monotonic() + _PATIENCE
+            left, deadline = waiting, time.monotonic() + patience
         if time.monotonic() > deadline:
             names = shortened(sorted(waiting), 5)
             raise CommandFailed(f'{cr.name}: no result from {names}; run "kubectl nodewright check"')

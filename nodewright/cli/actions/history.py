@@ -173,4 +173,6 @@ def _item(node: str, number: int | None, change: NodeChange) -> dict[str, Any]:
         "acceptedBy": change.accepted_by or None,
         "failedAttempts": change.failed_attempts,
         "failures": msgspec.to_builtins(list(change.failures)),
+        "cause": change.cause or None,
+        "requestedBy": change.requested_by or None,
     }

@@ -4,8 +4,10 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from nodewright.api import keys
 from nodewright.api.instants import parse_instant
 from nodewright.api.nodewright import Package
+from nodewright.cli.cluster._evidence import gap_at
 from nodewright.cli.cluster.found import Known, OnNode, is_ignored, known
 from nodewright.cli.cluster.in_force import Gap, current_entry, installed_version, stage_text, wanted_version
 from nodewright.cli.cluster.revisions import shown_in_effect
@@ -13,11 +15,12 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.output.csv_table import write_csv
 from nodewright.cli.output.printer import Column, Table, age
 from nodewright.cli.progress.past_cordons import completed_at
-from nodewright.model.inspection import Finding
+from nodewright.model.inspection import Finding, Report, Result
 from nodewright.model.node_history import NodeChange, changes_of
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Node
 from nodewright.model.times import rfc3339
+from nodewright.words import counted
 
 _COLUMNS: Final = (
     *map(Column, ("NAME", "NODE", "PACKAGE", "WANTED", "INSTALLED", "IN-FORCE", "SINCE", "INSPECTED", "REASON")),
@@ -55,17 +58,38 @@ async def show(session: Session, name: str | None, *, outdated: bool, as_csv: bo
     stored = await session.nodewrights() if name is None else [await session.nodewright(name)]
     nodes = await session.nodes() if stored else []
     table, now = Table(_COLUMNS), time.time()
+    notes: list[str] = []
     for cr in map(known, stored):
         withdrawn, selected = _withdrawn(cr, await shown_in_effect(session, cr)), list(filter(cr.selects, nodes))
-        if not selected:
-            session.printer.note(f"NodeWright {cr.name} selects no node")
-        for row in (row for node in selected for row in _rows(cr, node, withdrawn) if not (outdated and row.in_force)):
+        rows = [row for node in selected for row in _rows(cr, node, withdrawn, now)]
+        notes += _limits(cr, rows, len(selected), len(nodes))
+        for row in (each for each in rows if not (outdated and each.in_force)):
             _add(table, row, now)
     if as_csv:
         write_csv([*([] if session.flags.no_headers else [_KEYS]), *(item.values() for item in table.items)])
     else:
-        session.printer.table(table, empty="No selected node is outdated." if outdated else "No node has a package.")
+        clear = "No selected node is known to be outdated, but:" if notes else "No selected node is outdated."
+        session.printer.table(table, empty=clear if outdated and stored else "No node has a package.")
+    for note in notes:
+        session.printer.note(note)
     return int(outdated and bool(table.rows))
+
+
+def _limits(cr: Known, rows: Sequence[_Row], selected: int, total: int) -> Iterator[str]:
+    """Say what the rows cannot show."""
+    if not selected:
+        yield f"NodeWright {cr.name} selects no node"
+    elif selected < total:
+        yield f"{cr.name}: {counted(total - selected, 'node')} not selected, of {total} in the cluster"
+    unseen = [each for each in rows if each.in_force and each.wanted and each.inspected is None]
+    if never := {each.node for each in unseen if cr.spec.packages[each.package].drift_detection is None}:
+        yield f"{cr.name}: {counted(len(never), 'node')} never inspected; add driftDetection to notice a lost change"
+    if later := {each.node for each in unseen} - never:
+        command = f"kubectl nodewright drift {cr.name} --now"
+        yield f"{cr.name}: {counted(len(later), 'node')} not inspected since the last change; run: {command}"
+    for key, state, verb in ((keys.PAUSE, "paused", "resume"), (keys.DISABLE, "disabled", "enable")):
+        if cr.object.metadata.annotations.get(key) == "true":
+            yield f"{cr.name} is {state}, so it inspects and changes no node; run: kubectl nodewright {verb} {cr.name}"
 
 
 def _add(table: Table, row: _Row, now: float) -> None:
@@ -87,10 +111,10 @@ def _withdrawn(cr: Known, effective: Known) -> set[str]:
     }
 
 
-def _rows(cr: Known, node: Node, withdrawn: set[str]) -> Iterator[_Row]:
+def _rows(cr: Known, node: Node, withdrawn: set[str], now: float) -> Iterator[_Row]:
     on, changes = OnNode(node, cr.name, cr.spec), changes_of(cr.name, node)
-    for name, gap in sorted(on.gaps.items()):
-        package, finding = cr.spec.packages[name], on.findings.get(name, Finding(""))
+    for name, package in sorted(cr.spec.packages.items()):
+        gap, finding = gap_at(on, name, package, now), on.findings.get(name, Finding(""))
         if gap in (Gap.PENDING, Gap.IN_PROGRESS):
             gap = Gap.IGNORED if is_ignored(node) else Gap.ROLLED_BACK if name in withdrawn else gap
         yield _Row(
@@ -103,7 +127,7 @@ def _rows(cr: Known, node: Node, withdrawn: set[str]) -> Iterator[_Row]:
             since=_since(on, gap, finding, changes),
             inspected=finding.time if finding.report else None,
             reason=gap.value if gap else None,
-            message=_message(on, name, package, gap) if gap else "",
+            message=_message(on, name, package, gap) if gap else _warnings(finding),
         )
 
 
@@ -115,7 +139,7 @@ def _since(on: OnNode, gap: Gap | None, finding: Finding, changes: Sequence[Node
             return parse_instant(last.ended)
         case None:
             return completed_at(on.cr, on.node)
-        case Gap.DRIFTED | Gap.UNKNOWN:
+        case Gap.DRIFTED | Gap.UNKNOWN | Gap.WITHHELD:
             return finding.time
         case Gap.FAILED | Gap.REVERTED if last.failures:
             return parse_instant(last.failures[-1].time)
@@ -133,10 +157,8 @@ def _message(on: OnNode, name: str, package: Package, gap: Gap) -> str:
             return f"the node is ignored; run: kubectl nodewright node unignore {on.node.name}"
         case Gap.ROLLED_BACK:
             return f"a rollback has withdrawn the change; run: kubectl nodewright history {on.cr}"
-        case Gap.DRIFTED:
-            return "; ".join(map(str, finding.changes)) or "the repair has not finished"
-        case Gap.UNKNOWN if finding.report:
-            return f"the last inspection has no result: {finding.report.message}"
+        case Gap.DRIFTED | Gap.UNKNOWN | Gap.WITHHELD:
+            return _inspected(on.cr, gap, finding)
         case Gap.REVERTED if entry:
             return f"the host has reverted the change: {entry.reverted}"
         case Gap.IN_PROGRESS if entry:
@@ -146,3 +168,25 @@ def _message(on: OnNode, name: str, package: Package, gap: Gap) -> str:
         case _:
             problem = "the change has not reached the node"
     return f"{problem}; run: kubectl nodewright explain {on.cr} {on.node.name}"
+
+
+def _inspected(cr: str, gap: Gap, finding: Finding) -> str:
+    report = finding.report
+    found = [*map(str, finding.changes), *(_withheld(report) if report else ())]
+    if gap is not Gap.UNKNOWN:
+        return "; ".join(found) or "the repair has not finished"
+    if report is not None and report.result is Result.UNKNOWN:
+        return f"the last inspection has no result: {report.message}"
+    last = f"; the last one found {'; '.join(found)}" if found else ""
+    return f"no inspection for more than two intervals{last}; run: kubectl nodewright drift {cr} --now"
+
+
+def _withheld(report: Report) -> Iterator[str]:
+    counts = ((report.withheld, "withheld update"), (report.unread, "unreadable source"))
+    if text := " and ".join(counted(count, what) for count, what in counts if count):
+        yield f"{text}: {details}" if (details := report.gaps or "; ".join(report.warnings)) else text
+
+
+def _warnings(finding: Finding) -> str:
+    """Return what an inspection has noted about a package in force, such as the updates that the manifest excludes."""
+    return "; ".join(finding.report.warnings) if finding.report else ""

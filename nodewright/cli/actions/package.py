@@ -208,7 +208,7 @@ def _effect(cr: Known, entry: Entry, stage: Stage | None) -> str:
         if rerun_entries.is_to_go(cr, entry.name):
             return f"{entry.key} is marked for uninstall, so the uninstall restarts and {stage.value} does not run"
         return f"{entry.key} runs again from {stage.value}"
-    if entry.is_reverted and entry.stage.is_uninstall:
+    if entry.stage is Stage.UNINSTALL or (entry.is_reverted and entry.stage.is_uninstall):
         return f"the uninstall of {entry.key} runs again"
     start = "upgrade" if rerun_entries.unfinished_stage(entry) is Stage.UPGRADE else "the beginning"
     return node_edits.uninstall_given_up(cr, entry) or f"{entry.key} runs again from {start}"

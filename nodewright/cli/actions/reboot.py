@@ -10,21 +10,29 @@ import secrets
 import sys
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import msgspec
 
 from controller_runtime.transport import Absent, Conflict
 from nodewright.api import keys
+from nodewright.api.instants import parse_instant
 from nodewright.api.selectors import LabelSelector
+from nodewright.cli.actions._reboot_now import FIRST, FIRST_NAME, closures, is_only_waiting, urgent_seconds
 from nodewright.cli.actions.reboot_manifest import LABEL, LAST, NAME, by_labels, by_names, manifest
-from nodewright.cli.cluster.changes import SHOWN, ask
-from nodewright.cli.cluster.found import OnNode, chosen, is_ignored, known
+from nodewright.cli.cluster._order import ahead_of, unfinished_ahead
+from nodewright.cli.cluster.changes import SHOWN, ask, of_annotation
+from nodewright.cli.cluster.found import chosen, is_ignored, known
+from nodewright.cli.cluster.revisions import author
 from nodewright.cli.cluster.session import FIELD_MANAGER, TIMEOUT, Session
+from nodewright.cli.explain.policies import read_policies
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import DryRun, Output
 from nodewright.cli.progress import watch
 from nodewright.engine.node.unresponsive import is_ready
+from nodewright.model._past_reboots import REQUESTED_BY
+from nodewright.model.node_history import changes_of
 from nodewright.model.objects import Node, NodeWrightObject
 from nodewright.model.times import rfc3339
 from nodewright.operator.caches import api_resources as resources
@@ -32,6 +40,25 @@ from nodewright.words import counted, shortened
 
 _DELETION_SECONDS: Final = 60
 _Show = Callable[[Session, str], Awaitable[int]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """A reboot. `urgent` is for how many seconds it ignores windows and freezes."""
+
+    name: str
+    selector: Mapping[str, Any]
+    nodes: Sequence[Node]
+    budget: Mapping[str, int]
+    priority: int
+    urgent: float
+
+    def body(self, now: str, annotations: Mapping[str, str]) -> dict[str, Any]:
+        body = manifest(self.name, self.selector, self.nodes, self.budget, now, self.priority)
+        if self.urgent:
+            annotations = {**annotations, keys.URGENT_UNTIL: rfc3339((parse_instant(now) or 0) + self.urgent)}
+        body["metadata"] |= {"annotations": annotations} if annotations else {}
+        return body
 
 
 async def reboot(
@@ -43,31 +70,34 @@ async def reboot(
     *,
     yes: bool,
     show: _Show,
+    now: bool = False,
+    reason: str = "",
 ) -> int:
     """Reboot the nodes with these names or labels. If their reboot is in progress already, only follow it."""
     selector, nodes = await _selection(session, names, labels)
-    crs, priority = await session.nodewrights(), priority or LAST
+    crs, priority = await session.nodewrights(), FIRST if now else priority or LAST
     own = [each for each in crs if each.metadata.labels.get(LABEL) == NAME]
-    spent = [each for each in own if watch.View.of(each).done or each.metadata.deletion_timestamp]
-    taken = {each.metadata.name for each in crs if each not in spent}
-    name = next(
-        each for each in itertools.chain([NAME], map(f"{NAME}-{{}}".format, itertools.count(2))) if each not in taken
-    )
-    body = manifest(name, selector, nodes, budget, rfc3339(time.time()), priority)
+    spent = [each for each in own if _is_spent(each) or (now and _is_replaceable(each, selector, nodes))]
+    crs = [each for each in crs if each not in spent]
+    urgent = urgent_seconds(len(nodes), budget) if now else 0
+    request = _Request(_free_name(crs, priority), selector, nodes, budget, priority, urgent)
+    body = request.body(rfc3339(time.time()), {keys.CHANGE_CAUSE: reason} if reason else {})
     if session.flags.dry_run is not DryRun.NONE:
         if session.flags.dry_run is DryRun.SERVER:
             await _try(session, body)
-        _show(session, nodes, crs, (priority, name))
+        await _show(session, request, crs)
         _print(session, body, " (dry run)")
         return 0
-    if (running := _in_progress(session, [each for each in own if each not in spent], selector, nodes)) is not None:
-        _show(session, nodes, crs, (known(running).spec.priority, running.metadata.name))
+    if (running := _in_progress(session, [each for each in own if each not in spent], request)) is not None:
+        await _join(session, running, request, crs, yes=yes)
         return await _follow(session, running, (), show)
-    _show(session, nodes, crs, (priority, name))
+    await _show(session, request, crs)
     if not yes:
         limit = budget.get("count") or f"{budget['percent']}%"
-        ask(f"Drain and reboot {counted(len(nodes), 'node')}, {limit} at a time?")
-    body = manifest(name, selector, nodes, budget, await _try(session, body), priority)
+        ask(f"Drain and reboot {counted(len(nodes), 'node')}{' now' * now}, {limit} at a time?")
+    cause = f"kubectl nodewright reboot{' --now' * now}{reason and f': {reason}'}"
+    annotations = {keys.CHANGE_CAUSE: cause, REQUESTED_BY: (await author(session)).user}
+    body = request.body(await _try(session, body), annotations)
     body["metadata"]["labels"] = {LABEL: NAME}
     for each in spent:
         await _delete(session, each)
@@ -90,36 +120,85 @@ async def _selection(session: Session, names: Sequence[str], labels: str | None)
     return by_names(nodes, listed) if names else by_labels(labels or ""), nodes
 
 
-def _in_progress(
-    session: Session, running: Sequence[NodeWrightObject], selector: Mapping[str, Any], nodes: Sequence[Node]
-) -> NodeWrightObject | None:
+def _is_spent(cr: NodeWrightObject) -> bool:
+    return watch.View.of(cr).done or cr.metadata.deletion_timestamp is not None
+
+
+def _has_selector(cr: NodeWrightObject, selector: Mapping[str, Any]) -> bool:
+    return known(cr).spec.node_selectors.canonical() == LabelSelector.parse(selector).canonical()
+
+
+def _is_replaceable(cr: NodeWrightObject, selector: Mapping[str, Any], nodes: Sequence[Node]) -> bool:
+    """Whether this is a reboot of the same selection that has not begun."""
+    has_begun = any(each.ran for node in nodes for each in changes_of(cr.metadata.name, node))
+    return _has_selector(cr, selector) and is_only_waiting(cr) and not has_begun
+
+
+def _free_name(crs: Sequence[NodeWrightObject], priority: int) -> str:
+    def free(stem: str) -> str:
+        names = itertools.chain([stem], map(f"{stem}-{{}}".format, itertools.count(2)))
+        return next(name for name in names if all(each.metadata.name != name for each in crs))
+
+    return free(FIRST_NAME if priority == FIRST and ahead_of((FIRST, free(NAME)), crs) else NAME)
+
+
+def _in_progress(session: Session, running: Sequence[NodeWrightObject], request: _Request) -> NodeWrightObject | None:
     """Return the unfinished reboot of the same selection. A second one of any node would bypass its budget and halt."""
-    for cr in map(known, running):
+    for cr in map(known, sorted(running, key=lambda each: not _has_selector(each, request.selector))):
         cancel = f"to cancel it: kubectl delete nodewright {cr.name}"
-        if cr.spec.node_selectors.canonical() == LabelSelector.parse(selector).canonical():
+        if _has_selector(cr.object, request.selector):
             session.printer.note(
                 f"NodeWright {cr.name} is already rebooting these nodes, with the flags of its start; {cancel}"
             )
             return cr.object
-        if shared := [each.name for each in nodes if cr.selects(each)]:
+        shared = [each.name for each in request.nodes if cr.selects(each)]
+        if shared and not (request.urgent and is_only_waiting(cr.object)):
             raise CommandFailed(f'NodeWright "{cr.name}" is still rebooting {shortened(shared, 3)}; wait, or {cancel}')
     return None
 
 
-def _show(session: Session, nodes: Sequence[Node], crs: Sequence[NodeWrightObject], place: tuple[int, str]) -> None:
-    """List the nodes, and what would hold them. `place` is the priority and name of the reboot."""
-    session.printer.note(f"{counted(len(nodes), 'node')} to reboot: {shortened([each.name for each in nodes], SHOWN)}")
+async def _join(
+    session: Session, cr: NodeWrightObject, request: _Request, crs: Sequence[NodeWrightObject], *, yes: bool
+) -> None:
+    """Show what holds an unfinished reboot. With `--now`, let its remaining nodes go ahead."""
+    name = cr.metadata.name
+    if not request.urgent:
+        left = max(0, (parse_instant(cr.metadata.annotations.get(keys.URGENT_UNTIL, "")) or 0) - time.time())
+        await _show(session, replace(request, name=name, priority=known(cr).spec.priority, urgent=left), crs)
+        return
+    await _show(session, replace(request, name=name), crs)
+    if not yes:
+        ask(f"Drain and reboot the remaining nodes of NodeWright {name} now?")
+    change = of_annotation(cr, keys.URGENT_UNTIL, rfc3339(time.time() + request.urgent), "urgent")
+    first = {"op": "add", "path": "/spec/priority", "value": FIRST}
+    await session.patch(resources.NODEWRIGHT, name, [*change.patch(change.seen), first])
+
+
+async def _show(session: Session, request: _Request, crs: Sequence[NodeWrightObject]) -> None:
+    """List the nodes, what would hold them, and what the reboot overrides."""
+    note, nodes, now = session.printer.note, request.nodes, time.time()
+    note(f"{counted(len(nodes), 'node')} to reboot: {shortened([each.name for each in nodes], SHOWN)}")
     if down := [each.name for each in nodes if not is_ready(each)]:
-        session.printer.note(f"Warning: a node that is not Ready cannot run its reboot: {shortened(down, SHOWN)}")
-    for cr in map(known, crs):
-        is_ahead = (cr.spec.priority, cr.name) < place and cr.object.metadata.annotations.get(keys.DISABLE) != "true"
-        held = [
-            it.name for it in nodes if is_ahead and cr.selects(it) and OnNode(it, cr.name, None).status != "complete"
-        ]
-        if held:
-            way = "add --priority 1" if (cr.spec.priority, cr.name) > (1, place[1]) else f"disable {cr.name}"
-            wait = f"the reboot of {shortened(held, SHOWN)} waits until NodeWright {cr.name} is complete there"
-            session.printer.note(f"Warning: {wait}; to reboot first, {way}")
+        note(f"Warning: a node that is not Ready cannot run its reboot: {shortened(down, SHOWN)}")
+    if request.urgent:
+        ahead = "goes ahead of other NodeWrights (priority 1), and " * (request.priority == FIRST)
+        note(
+            f"The reboot {ahead}ignores windows and freezes until {rfc3339(now + request.urgent)}. Budgets still apply."
+        )
+    for cr, held in unfinished_ahead((request.priority, request.name), crs, nodes):
+        way = f"disable {cr.name}" if request.priority == FIRST else "add --now"
+        wait = f"the reboot of {shortened(held, SHOWN)} waits until NodeWright {cr.name} is complete there"
+        note(f"Warning: {wait}; to reboot first, {way}")
+    policies = await read_policies(session)
+    for names, closure in closures([each.policy for each in policies], nodes, now):
+        if request.urgent:
+            note(f"Warning: the reboot of {names} overrides {closure}")
+        else:
+            holds = ", and holds later NodeWrights there meanwhile" * (request.priority < LAST)
+            note(f"Warning: the reboot of {names} waits because of {closure}{holds}; to reboot anyway, add --now")
+    for policy, status in policies:
+        if status is not None and status.room == 0 and any(policy.selects(it.metadata.labels) for it in nodes):
+            note(f"Warning: the budget of MaintenancePolicy {policy.name} is used up, so nodes in service must wait")
 
 
 def _print(session: Session, body: Mapping[str, Any], suffix: str = "") -> None:

@@ -14,7 +14,6 @@ NAME: Final = "reboot"
 _HOSTNAME: Final = "kubernetes.io/hostname"
 LAST: Final = 1_000_000
 """No other NodeWright waits for one with this priority."""
-_GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu")
 _OF_A_STATE: Final = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/|(nodewright|skyhook)\.nvidia\.com")
 _TERM: Final = re.compile(r"(!?)\s*([-\w./]+)(?:\s*(==?|!=)\s*([-\w.]*)|\s+(in|notin)\s*\(([^)]*)\))?")
 
@@ -25,8 +24,6 @@ def manifest(
     """Return a NodeWright that reboots the selected nodes which last booted before `time`."""
     taints = {(it.key, it.effect) for node in nodes for it in node.spec.taints if not _OF_A_STATE.match(it.key)}
     tolerations = [{"key": key, "operator": "Exists", "effect": effect} for key, effect in sorted(taints)]
-    gpus = [each for each in _GPUS if any(node.status.allocatable.get(each, "0") != "0" for node in nodes)]
-    checks = [{"name": f"{each.partition('.')[0]}-gpus", "allocatable": each} for each in gpus]
     package = {"host": {"bootedAfter": time}, "interrupt": {"type": "reboot"}, "interruptPolicy": "IfNeeded"}
     return {
         "apiVersion": keys.API_VERSION,
@@ -37,7 +34,7 @@ def manifest(
             **({"additionalTolerations": tolerations} if tolerations else {}),
             "priority": priority,
             "interruptionBudget": budget,
-            "health": {"stableFor": "30s", **({"checks": checks} if checks else {})},
+            "health": {"stableFor": "30s", "keepDevices": True},
             "packages": {NAME: {"version": "1.0.0", **package}},
         },
     }

@@ -76,6 +76,7 @@ def sent_back(entry: Entry, stage: Stage, package: Package, *, generation: int, 
         uninstall_interrupt=None,
         before_uninstall=None,
         before_config=None,
+        repair_except=None,
         upgrade_pending=stage is Stage.APPLY and _needs_upgrade(entry),
         force_steps=force or entry.force_steps,
     )
@@ -104,6 +105,12 @@ def is_to_go(known: Known, name: str) -> bool:
     if package is None or not package.uninstall.enabled:
         return False
     return package.uninstall.apply or known.object.metadata.deletion_timestamp is not None
+
+
+def _retried_uninstall(entry: Entry) -> Entry:
+    """Return the entry with a new run ID, so that the operator replaces the Job of its uninstall (CLI-6)."""
+    run = _token(entry.run) if entry.run and not entry.is_reverted else ""
+    return msgspec.structs.replace(entry, state=State.IN_PROGRESS, run=run, restarts=0)
 
 
 def _restarted(known: Known, entry: Entry, stage: Stage, *, force: bool) -> Entry:

@@ -1,7 +1,10 @@
 """Helpers that parse a NodeWright's spec, find nodes by name or pattern, and read a NodeWright's progress on a node."""
 
+import fnmatch
 import re
-from collections.abc import Iterable, Sequence
+import sys
+import warnings
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -17,7 +20,11 @@ from nodewright.migration.legacy import is_adopted, is_mirror
 from nodewright.model import inspection, node_state
 from nodewright.model.node_state import Entry, Malformed, NodeState, State
 from nodewright.model.objects import Node, NodeWrightObject
+from nodewright.model.texts import shorten
+from nodewright.words import counted, printable
 
+_WILDCARD = re.compile(r"(?<![.\])\\])(?<!\\\w)\*")
+"""A `*` that may be meant as in a shell."""
 MISSING_STATUS = "unknown"
 DRIFTED = "drifted"
 PER_CR = (keys.NODE_STATE_PREFIX, keys.STATUS_PREFIX, keys.CORDON_PREFIX)
@@ -169,12 +176,7 @@ def chosen(nodes: Sequence[Node], wanted: Iterable[str]) -> list[Node]:
         if word in by_name:
             found.add(word)
             continue
-        try:
-            pattern = re.compile(word)
-        except re.error as error:
-            raise WrongUsage(f'"{word}" is neither a node nor a regular expression: {error}') from None
-        is_anchored = word.startswith("^") or word.endswith("$")
-        matches = [name for name in by_name if (pattern.search if is_anchored else pattern.fullmatch)(name)]
+        matches = _matching(word, by_name)
         if not matches:
             raise CommandFailed(
                 f'no node is named "{word}" or fully matches it as a regular expression; '
@@ -182,6 +184,23 @@ def chosen(nodes: Sequence[Node], wanted: Iterable[str]) -> list[Node]:
             )
         found.update(matches)
     return [node for node in nodes if node.name in found]
+
+
+def _matching(word: str, names: Collection[str]) -> list[str]:
+    hint = f'patterns are regular expressions, so write "{_WILDCARD.sub(".*", word)}"' if _WILDCARD.search(word) else ""
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about syntax whose meaning may change
+            pattern = re.compile(word)
+    except (re.error, RecursionError, OverflowError, ValueError) as error:
+        why = "it is nested too deeply" if isinstance(error, RecursionError) else error
+        problem = f'"{shorten(word, 80)}" is neither a node nor a regular expression: {why}'
+        raise WrongUsage(f"{problem}{hint and f'; {shorten(hint, 160)}'}") from None
+    is_anchored = word.startswith("^") or word.endswith("$")
+    matches = [name for name in names if (pattern.search if is_anchored else pattern.fullmatch)(name)]
+    if hint and (meant := fnmatch.filter(names, word)) and meant != matches:
+        found = f'"{word}" matches {counted(len(matches), "node")}'
+        sys.stderr.write(printable(f"Warning: {found}; {hint} to match {len(meant)}\n"))
+    return matches
 
 
 def _is_pattern(word: str) -> bool:

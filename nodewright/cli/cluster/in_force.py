@@ -24,6 +24,7 @@ class Gap(StrEnum):
     IN_PROGRESS = "InProgress"
     PENDING = "Pending"
     ROLLED_BACK = "RolledBack"
+    WITHHELD = "Withheld"
 
 
 def gap_of(package: Package, entries: Sequence[Entry], finding: Finding | None) -> Gap | None:

@@ -4,27 +4,37 @@ from typing import Annotated
 
 import typer
 
-from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, flags_of
+from nodewright.cli.flags import NodeWrightName, PluginCommand, Yes, bare_name, flags_of
 
 
 def history(
     context: typer.Context,
-    name: NodeWrightName,
+    name: Annotated[
+        str | None, typer.Argument(metavar="NAME", help="The NodeWright. Optional with --node.", callback=bare_name)
+    ] = None,
     node: Annotated[str | None, typer.Option("--node", metavar="NODE", help="Show this node's last changes.")] = None,
     revision: Annotated[
         int | None, typer.Option("--revision", metavar="N", min=1, help="Print the packages of this revision.")
     ] = None,
 ) -> None:
-    """List the revisions of a NodeWright, with their halts, approvals, accepts and rollbacks.
+    """Show why a node was changed or rebooted, or list the revisions of a NodeWright.
 
-    Example: kubectl nodewright history gpu-driver --revision 1
+    Revisions are listed with their halts, approvals, accepts and rollbacks.
+
+    Example: kubectl nodewright history --node gpu-07
     """
+    from nodewright.cli.actions import _node_history
     from nodewright.cli.actions.history import show
     from nodewright.cli.cluster.session import run
 
     if revision is not None and node is not None:
         raise typer.BadParameter("cannot be used with --node", param_hint="--revision")
-    run(flags_of(context), lambda session: show(session, name, node, revision))
+    if name is not None:
+        run(flags_of(context), lambda session: show(session, name, node, revision))
+    elif node is not None:
+        run(flags_of(context), lambda session: _node_history.show(session, node))
+    else:
+        raise typer.BadParameter("give the NAME of a NodeWright, --node NODE, or both")
 
 
 def rollback(

@@ -1,10 +1,23 @@
-"""`status` and `check`: the rollouts and the installation of a whole cluster (CLI-20, CLI-21)."""
+"""`overview`, `status` and `check`: the rollouts and the installation of a whole cluster (CLI-20, CLI-21, CLI-24)."""
 
 from typing import Annotated
 
 import typer
 
 from nodewright.cli.flags import PluginCommand, bare_name, flags_of
+
+
+def _overview(context: typer.Context) -> None:
+    """Show what needs you, what is running, what comes next and what is paused.
+
+    Exits with 3 if anything needs you.
+
+    Example: kubectl nodewright overview
+    """
+    from nodewright.cli._overview.command import show
+    from nodewright.cli.cluster.session import run
+
+    run(flags_of(context), show)
 
 
 def status(
@@ -38,5 +51,6 @@ def check(context: typer.Context) -> None:
 
 def register(app: typer.Typer) -> None:
     """Add the commands."""
+    app.command("overview", cls=PluginCommand)(_overview)
     for command in (status, check):
         app.command(cls=PluginCommand)(command)

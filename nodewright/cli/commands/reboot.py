@@ -26,6 +26,10 @@ def reboot(
     yes: Yes = False,
     timeout: Timeout = "0",
     exit_on_stall: ExitOnStall = False,
+    now: Annotated[
+        bool, typer.Option("--now", help="Go ahead of other NodeWrights, windows and freezes. Budgets still apply.")
+    ] = False,
+    reason: Annotated[str, typer.Option(metavar="TEXT", help="Why, for history --node.")] = "",
 ) -> None:
     """Drain and reboot nodes once, with a budget and health checks. Follows the rollout until it is complete.
 
@@ -39,11 +43,15 @@ def reboot(
         raise typer.BadParameter("give either node names or -l SELECTOR")
     if not re.fullmatch(r"[1-9][0-9]{0,5}|([1-9][0-9]?|100)%", budget):
         raise typer.BadParameter("must be a number above 0, or a share from 1% to 100%", param_hint="--budget")
+    if now and priority not in (None, 1):
+        raise typer.BadParameter("cannot be used with --now, which goes first", param_hint="--priority")
     limit = {"percent" if budget.endswith("%") else "count": int(budget.removesuffix("%"))}
     show = partial(watch.show, seconds=timeout_seconds(timeout), exit_on_stall=exit_on_stall)
     run(
         flags_of(context),
-        lambda session: action.reboot(session, nodes or (), selector, limit, priority, yes=yes, show=show),
+        lambda session: action.reboot(
+            session, nodes or (), selector, limit, priority, yes=yes, show=show, now=now, reason=reason
+        ),
     )
 
 

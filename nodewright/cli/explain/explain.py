@@ -37,7 +37,7 @@ from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR
 from nodewright.model.times import rfc3339
 from nodewright.node_texts import of_any_node, of_group
-from nodewright.words import counted
+from nodewright.words import counted, shortened
 
 DUE: Final = "Due"
 NO_OPERATOR: Final = "NoOperator"
@@ -46,6 +46,7 @@ SHOWN: Final = 40
 """The maximum number of nodes listed individually. Above it, nodes are grouped by reason, except with `-o wide`."""
 _CONFIG_UPDATE_HELD: Final = "ConfigUpdateHeld"
 _DRIFT_UNWATCHED: Final = "DriftDetectionStopped"
+_REPAIRS_WAITING: Final = "RepairsWaiting"
 TOLD: Final = (
     "RolledBack",
     "Stalled",
@@ -57,6 +58,7 @@ TOLD: Final = (
     "Waiting",
     "RebootNotConfirmed",
     "Drifted",
+    _REPAIRS_WAITING,
     _DRIFT_UNWATCHED,
     HOST_WARNINGS,
     EARLIER_VERSIONS,
@@ -92,6 +94,8 @@ class Explanation:
     note: str | None
     leaving: bool = False
     """Whether the NodeWright is being deleted. If so, `held` lists the nodes that are not cleaned up yet."""
+    approval: int = 0
+    """The batch that waits for an approval, or 0."""
 
 
 async def show(session: Session, name: str, node: str | None) -> int:
@@ -141,7 +145,20 @@ def explain(sight: Sight, cr: CR, silent: str | None, told: Told = NOTHING) -> E
     if not held and (untaken := takeover_reason(cr)) is not None:
         status = Status.WAITING.value if status == Status.COMPLETE.value else status
         conditions |= {untaken.code.value: untaken.text}
-    return Explanation(cr.name, status, len(plan.outcomes) - len(held), len(plan.outcomes), conditions, held, silent)
+    conditions |= _waiting_repairs(plan)
+    total, approval = len(plan.outcomes), plan.health.approval if plan.health is not None else 0
+    return Explanation(cr.name, status, total - len(held), total, conditions, held, silent, approval=approval)
+
+
+def _waiting_repairs(plan: Plan) -> dict[str, str]:
+    """Say what holds the repairs that are due. Their nodes are complete until then, so they have no row (INS-6)."""
+    waiting = [
+        Held(name, each.status.value, why.code.value, why.text, why.release, None, "")
+        for name, each in sorted(plan.outcomes.items())
+        if each.status is Status.COMPLETE and (why := each.reason) is not None
+    ]
+    texts = [f"{shortened([each.node for each in its], 3)}: {text}" for (_, text), its in grouped(waiting).items()]
+    return {_REPAIRS_WAITING: "; ".join(texts[:3])} if texts else {}
 
 
 def _leaving(sight: Sight, cr: CR, plan: Plan, silent: str | None, told: Told) -> Explanation:
@@ -214,7 +231,9 @@ def _held(
     release = release_by(reason, members) or _RELEASE.get(reason.code.value, "the wait ends by itself")
     then = then_for(reason, cr=cr.name, node=name, package=package, namespace=sight.stores.namespace)
     is_due = reason.code in _AT_ONCE
-    return Held(name, outcome.status.value, reason.code.value, reason.text, release, since, command, then, is_due)
+    return Held(
+        name, outcome.status.value, reason.code.value, reason.text, release, since, command, then, is_due, reason.until
+    )
 
 
 _AT_ONCE: Final = frozenset({Code.EVALUATION, Code.CORDON})

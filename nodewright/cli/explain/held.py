@@ -31,6 +31,8 @@ class Held:
     then: Then | None = None
     is_due: bool = False
     """The wait ends immediately if an operator is running."""
+    until: float | None = None
+    """When the wait is scheduled to end."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""

@@ -13,6 +13,7 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.api.status import Status
+from nodewright.cli._overview.rollouts import pause_of
 from nodewright.cli.cluster.found import known
 from nodewright.cli.cluster.revisions import shown_in_effect
 from nodewright.cli.cluster.session import Session
@@ -93,16 +94,23 @@ async def show(session: Session, name: str | None) -> int:
 
 async def _rollout(session: Session, cr: NodeWrightObject) -> _Rollout:
     view, spec, deleting = View.of(cr), known(cr).spec, cr.metadata.deletion_timestamp is not None
-    reasons: Sequence[_Reason] = ()
-    if deleting or not view.done:
-        sight = await look(session, view.name)
-        parsed = sight.cr(view.name)
-        if parsed is not None:
-            reasons = _reasons(explain(sight, parsed, None, await refusals(session, view.name, sight.now)))
+    found = await _explained(session, cr, view)
+    reasons = [] if found is None else _reasons(found)
+    if not (found and found.held) and (pause := pause_of(known(cr))) is not None:
+        reasons = [_Reason(pause.reason, f"{pause.message}; run: {pause.command}"), *reasons]
     drifted = condition_of(PublishedStatus(cr.status), "Drifted")
     if drifted.get("status") == "True" and all(each.code != "Drifted" for each in reasons):
         reasons = [*reasons, _Reason("Drifted", str(drifted.get("message", "")))]
     return _Rollout(view, spec.priority, spec.deployment_policy, deleting, reasons)
+
+
+async def _explained(session: Session, cr: NodeWrightObject, view: View) -> Explanation | None:
+    """Plan the NodeWright as `explain` does, unless it is complete."""
+    if view.done and cr.metadata.deletion_timestamp is None:
+        return None
+    sight = await look(session, view.name)
+    parsed = sight.cr(view.name)
+    return None if parsed is None else explain(sight, parsed, None, await refusals(session, view.name, sight.now))
 
 
 async def _policies_by_name(
@@ -155,7 +163,16 @@ def _add(table: Table, rollout: _Rollout, policies: Sequence[StoredPolicy], vers
         "maintenancePolicies": [each.to_plain() for each in policies],
         "reasons": [{"reason": r.code, "message": r.message, "nodes": list(r.nodes)} for r in rollout.reasons],
     }
-    row = (view.name, status, f"{complete}/{total}", running, failed, blocked)
+    # The operator's own status of a paused NodeWright stays `complete`.
+    held = (each.code.lower() for each in rollout.reasons if each.code in (Code.PAUSED, Code.DISABLED))
+    row = (
+        view.name,
+        next(held, status) if status == Status.COMPLETE else status,
+        f"{complete}/{total}",
+        running,
+        failed,
+        blocked,
+    )
     table.add((*row, rollout.priority, view.status.package_list), item, f"nodewright.{keys.GROUP}/{view.name}")
 
 

@@ -58,6 +58,8 @@ class Foreseen:
     is_cut_short: bool = False
     """Nodes were still starting when planning reached its limit."""
     drains: list[str] = field(default_factory=list)
+    due: dict[str, list[str]] = field(default_factory=dict)
+    """The items that each node's last inspection has made due for a repair."""
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields for JSON and YAML output."""
@@ -83,6 +85,7 @@ class Foreseen:
             "inspectionJobsPerDay": self.inspections_per_day,
             "nextOpening": rfc3339(min(openings)) if openings else None,
             **({"rollback": self.rollback} if self.rollback else {}),
+            **({"due": self.due} if self.due else {}),
             "whole": not self.later,
         }
 

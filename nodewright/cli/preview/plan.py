@@ -16,6 +16,7 @@ from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.preview import drains, health
+from nodewright.cli.preview._repairs import begin_repairs
 from nodewright.cli.preview.documents import admitted, documents_to_apply
 from nodewright.cli.preview.foreseen import Foreseen, config_changes, planned_interrupts, planned_packages
 from nodewright.cli.preview.local_stores import apply_config, complete_node, imagine, publish_status
@@ -70,6 +71,7 @@ def foresee(sight: Sight, document: Document, passes: int = MOST_PASSES) -> Fore
     if cr.spec is None:
         raise CommandFailed(f"{document.name}: " + "; ".join(str(fault) for fault in cr.faults))
     change = "new" if before is None else "unchanged" if _written(before) == _written(cr) else "changed"
+    due = begin_repairs(sight, cr.name, cr.spec)
     steps = steps_of(cr.name, cr.spec, sight.plan(cr).outcomes)
     found = Foreseen(
         document.name,
@@ -78,6 +80,7 @@ def foresee(sight: Sight, document: Document, passes: int = MOST_PASSES) -> Fore
         planned_interrupts(cr.spec, steps),
         config_changes(before, cr.spec),
     )
+    found.due = due
     found.rollback = effect_on_rollback(before, cr)
     found.health = health.described(cr.spec.health)
     found.host_packages = frozenset(name for name, package in cr.spec.packages.items() if package.host)

@@ -44,6 +44,8 @@ def _show(printer: Printer, found: Foreseen) -> None:
     line(f"{found.name} ({found.change}): {counted(worked_on, 'node')}{_pace(rows)}, {found.already} already complete")
     if found.rollback:
         line(f"  {found.rollback}")
+    if items := sorted({item for each in found.due.values() for item in each}):
+        line(f"  due on {counted(len(found.due), 'node')}, by their last inspections: {shortened(items, SHOWN)}")
     for package in found.packages:
         after = "".join(f", after {name}" for name in package["dependsOn"])
         line(f"  {package['package']} {package['version']}: {' → '.join(package['stages']) or 'nothing to run'}{after}")
@@ -65,7 +67,7 @@ def _show(printer: Printer, found: Foreseen) -> None:
         line("  pacing: Rolling does not apply under topology.together; status counts these batches as one")
     if found.pre_pulls:
         line("  images are pulled before work starts on each node; this plan assumes that the pulls succeed")
-    for name in found.if_needed:
+    for name in () if found.due and found.started.keys() <= found.due.keys() else found.if_needed:
         line(f"  {name} interrupts only the nodes that need it; this plan assumes that all do (see diff --hosts)")
     for each in (each for each in found.packages if "revertAfterSeconds" in each):
         time = format_duration(round(each["revertAfterSeconds"] * SECOND))

@@ -8,16 +8,20 @@ from msgspec.structs import replace
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.progress import Progress
+from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.engine.node.undoing import began_withdrawn
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.starts import Starts
+from nodewright.model._past_reboots import REQUESTED_BY
 from nodewright.model.node_history import KEPT, NodeChange, NodeFailure, changes_of, dump
 from nodewright.model.revisions import Outcome
 from nodewright.model.texts import shorten
 from nodewright.model.times import rfc3339
+from nodewright.words import printable
 
 _LONGEST: Final = 200
+_LONGEST_CAUSE: Final = 300
+_ITEMS: Final = 8
 
 
 def history_annotation(
@@ -38,7 +42,9 @@ def history_annotation(
                 changes[-1] = replace(last, ended=now, outcome=last.outcome or Outcome.SUPERSEDED, boot_id="")
             boot_id = facts.node.status.node_info.boot_id[:_LONGEST]
             taints = tuple(each.key for each in facts.waived) if began_withdrawn(scope, changes) else None
-            changes.append(NodeChange(scope.digest, now, rollback=scope.rolls_back, boot_id=boot_id, taints=taints))
+            change = NodeChange(scope.digest, now, rollback=scope.rolls_back, boot_id=boot_id, taints=taints)
+            user = shorten(context.cr.meta.annotations.get(REQUESTED_BY, ""), _LONGEST)
+            changes.append(replace(change, cause=_cause(context, facts), requested_by=user))
         last = changes[-1]
         cordoned = last.cordoned or (now if is_cordoned else "")
         changes[-1] = replace(last, ran=last.ran or runs, cordoned=cordoned, outcome="")
@@ -51,6 +57,32 @@ def failure_of(node: NodeFacts) -> str:
         if package.progress is Progress.FAILED and package.reason is not None:
             return package.reason.text
     return node.health.failure_text if node.health is not None and node.verdict.is_failure else ""
+
+
+def _cause(context: Context, facts: NodeFacts) -> str:
+    """Say why a change begins. `kubernetes.io/change-cause` is about the last edit, so it explains no later repair."""
+    scope, annotations = context.scope, context.cr.meta.annotations
+    packages = [each for each in facts.packages if each.progress not in (Progress.COMPLETE, Progress.AWAY)]
+    text = "; ".join(_work(context, facts, each) for each in packages)
+    is_repair = all(each.entry is not None and each.entry.is_repair for each in packages)
+    if scope.rolls_back:
+        text = f"rollback: {text}"
+    elif (stated := annotations.get(keys.CHANGE_CAUSE)) and not (is_repair or scope.deleting):
+        text = stated if REQUESTED_BY in annotations else f"{text} ({stated})"
+    return shorten(printable(text[: 2 * _LONGEST_CAUSE], one_line=True), _LONGEST_CAUSE)
+
+
+def _work(context: Context, facts: NodeFacts, package: PackageFacts) -> str:
+    name, entry = package.name, package.entry
+    if name in context.scope.uninstalls or (entry is not None and entry.stage.is_uninstall):
+        return f"uninstall of {name}"
+    text = f"{name} {context.scope.spec.packages[name].version}"
+    finding = facts.inspected.findings.get(name) if facts.inspected is not None else None
+    if finding is None or finding.report is None or not finding.changes:
+        return f"{text}: new configuration" if entry is not None and entry.config_keys else text
+    items = [each.item for each in sorted(finding.changes, key=lambda each: not each.interrupt)]
+    more = max(0, len(items) - _ITEMS) + finding.report.more
+    return f"{text}: {', '.join(items[:_ITEMS])}{f' and {more} more' if more else ''}"
 
 
 def _observed(change: NodeChange, facts: NodeFacts, status: Status, now: str, *, is_cordoned: bool) -> NodeChange:

@@ -244,11 +244,11 @@ def test_rerun_removes_the_entry_and_keeps_the_others(demo: World) -> None:
     assert list(demo.state("gpu-0")) == ["drivers|2.0.0"]
 
 
-def test_rerun_of_an_uninstall_says_that_it_is_given_up(demo: World) -> None:
+def test_rerun_of_an_uninstall_interrupt_says_that_it_is_given_up(demo: World) -> None:
     """CLI-6, INT-15a: nothing runs again by it"""
-    demo.node("gpu-3", nodeState_demo=state_text(entry(stage="uninstall", state="erroring")))
+    demo.node("gpu-3", nodeState_demo=state_text(entry(stage="uninstall-interrupt", state="erroring")))
     shown = demo.run("package rerun tuning --nodewright demo --node gpu-3")
-    assert "will count as uninstalled, and its uninstall stage is abandoned" in shown.out + shown.err
+    assert "will count as uninstalled, and its uninstall-interrupt stage is abandoned" in shown.out + shown.err
     assert "runs again from" not in shown.out + shown.err
 
 

@@ -1,12 +1,17 @@
 """`reboot`, without an operator: a stand-in for `watch` does its work (DAY-1)."""
 
+import time
+
 import pytest
 import yaml
 
 from nodewright.api import keys
+from nodewright.api.crd import maintenance_policy_crd
+from nodewright.api.instants import parse_instant
 from nodewright.api.selectors import LabelSelector
 from nodewright.cli.actions import reboot
 from nodewright.cli.lint import find
+from nodewright.model.times import rfc3339
 
 PATH = f"/apis/{keys.API_VERSION}/nodewrights"
 
@@ -44,7 +49,7 @@ def test_a_dry_run_prints_a_clean_manifest_with_the_pools_taints_and_gpus(world,
     spec = yaml.safe_load(file.read_text())["spec"]
     assert (find([str(file)]), world.writes, spec["interruptionBudget"]) == ([], [], {"percent": 10})
     assert [each["key"] for each in spec["additionalTolerations"]] == ["dedicated"]
-    assert [each["allocatable"] for each in spec["health"]["checks"]] == ["nvidia.com/gpu"]
+    assert spec["health"] == {"stableFor": "30s", "keepDevices": True}
 
 
 @pytest.mark.parametrize(
@@ -112,6 +117,75 @@ def test_a_node_that_another_nodewright_holds_is_named_before_the_question(world
     world.cr("fix", nodeSelectors={"matchLabels": {"pool": "a"}})
     world.patch("/api/v1/nodes/a1", {"metadata": {"annotations": {keys.status_key("fix"): "complete"}}})
     shown = world.run("reboot a1 a2 b1").err.partition("[y/N]")[0]
-    assert "reboot of a2 waits until NodeWright fix is complete there; to reboot first, add --priority 1" in shown
+    assert "reboot of a2 waits until NodeWright fix is complete there; to reboot first, add --now" in shown
     first = world.run("reboot a2 --priority 1 --dry-run -o json")
     assert ("waits until" in first.err, first.json["spec"]["priority"]) == (False, 1)
+
+
+def test_the_window_is_named_before_the_question_and_now_overrides_it(world):
+    """DAY-1"""
+    opening = rfc3339((time.time() // 3600 + 5) * 3600)
+    spec = {"nodeSelector": {"matchLabels": {"pool": "a"}}, "windows": [{"start": opening[11:16], "duration": "1h"}]}
+    world.load(maintenance_policy_crd())
+    world.load(
+        {"apiVersion": keys.API_VERSION, "kind": "MaintenancePolicy", "metadata": {"name": "late"}, "spec": spec}
+    )
+    window = f"the window of MaintenancePolicy late (next opening at {opening})"
+    plain, first, now = (
+        world.run(f"reboot a1 b1 {it}").err.partition("[y/N]")[0] for it in ("", "--priority 1", "--now")
+    )
+    assert f"reboot of a1 waits because of {window}; to reboot anyway, add --now" in plain
+    assert ("holds later NodeWrights" in first, "--priority" in first) == (True, False)
+    assert (f"a1 overrides {window}" in now, "Budgets still apply" in now, world.writes) == (True, True, [])
+
+
+def test_now_goes_ahead_of_the_first_priority_too_and_for_a_limited_time(world):
+    """DAY-1"""
+    world.cr("a-fix", priority=1, nodeSelectors={})
+    done = world.run("reboot a1 a2 --now -y -o json")
+    meta, spec = done.json["metadata"], done.json["spec"]
+    assert ((spec["priority"], meta["name"]) < (1, "a-fix"), "waits" in done.err) == (True, False)
+    assert parse_instant(meta["annotations"][keys.URGENT_UNTIL]) == pytest.approx(time.time() + 3 * 3600, abs=60)
+
+
+@pytest.mark.parametrize(
+    ("status", "words", "followed"),
+    [
+        ("waiting", "-l pool=a", "reboot"),
+        ("in_progress", "-l pool=a", "reboot"),
+        ("waiting", "a1", "reboot-2"),
+        ("in_progress", "a1", None),
+        ("erroring", "a1", None),
+    ],
+)
+def test_now_hurries_an_earlier_reboot_but_bypasses_neither_its_budget_nor_its_halt(world, status, words, followed):
+    """DAY-1"""
+    world.ending = 130
+    world.run("reboot -l pool=a -y")
+    world.patch(f"{PATH}/reboot/status", {"status": {"status": status}})
+    world.run(f"reboot {words} --now -y")
+    assert world.followed[1:] == [followed] * bool(followed)
+    cr = world.cr_now(followed or "reboot")
+    assert (cr["spec"]["priority"] == 1) == (keys.URGENT_UNTIL in cr["metadata"]["annotations"]) == bool(followed)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "code", "hints"),
+    [
+        ("node-000*", 0, True),
+        ("node*", 1, True),
+        ("*1", 2, True),
+        ("node-000.*", 0, False),
+        ("node-[01]*", 0, False),
+        ("(" * 3000 + ")" * 3000, 2, False),
+        ("[" * 3000, 2, False),
+        ("a{99999999999999999999}", 2, False),
+    ],
+    ids=lambda each: str(each)[:12],
+)
+def test_a_shell_pattern_gets_a_hint_and_a_broken_one_an_error(world, pattern, code, hints):
+    """CLI-5"""
+    for name in ("node-0000", "node-0001"):
+        world.node(name, labels={"kubernetes.io/hostname": name})
+    done = world.run(f"reboot '{pattern}' --dry-run")
+    assert (done.code, "patterns are regular expressions" in done.err, len(done.err) < 400) == (code, hints, True)

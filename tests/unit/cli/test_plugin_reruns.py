@@ -222,3 +222,23 @@ def test_a_rerun_says_when_it_begins_at_an_earlier_stage(world):
     world.node("gpu-0", nodeState_demo=state_text(entry(stage="upgrade", state="erroring")))
     shown = world.run("package rerun tuning --nodewright demo --node gpu-0 --stage config -y")
     assert "upgrade of tuning|1.0.0 has not succeeded, so the rerun begins at upgrade" in shown.err
+
+
+@pytest.mark.parametrize("end", ["fail", "hang"])
+@pytest.mark.parametrize("deletes", [False, True])
+def test_a_rerun_retries_an_uninstall_and_keeps_its_interrupt(end, deletes):
+    """CLI-6"""
+    world = installed(uninstall={"enabled": True}, **SERVICE)
+    world.outcomes["n1:kernel-1.0.0:uninstall"] = end
+    if deletes:
+        world.delete_cr()
+    else:
+        world.cr(packages={"kernel": package(uninstall={"enabled": True, "apply": True}, **SERVICE)})
+    world.run()
+    world.created.clear()
+    world.command("rerun")
+    world.settle()
+    world.outcomes.clear()
+    world.run()
+    assert [stage for stage, _ in world.created] == ["uninstall", "uninstall-interrupt"]
+    assert (world.nodes["n1"].spec.unschedulable, CR_NAME in world.crs) == (False, not deletes)

@@ -1,6 +1,9 @@
 """`inventory`, and the other views of the same nodes."""
 
 import csv
+import json
+from functools import partial
+from unittest import mock
 
 import pytest
 
@@ -8,7 +11,7 @@ from nodewright.api import keys
 from nodewright.cli.output.csv_table import write_csv
 from tests.unit.cli.plugin_world import World, entry, state_text
 from tests.unit.engine.world import CR_NAME
-from tests.unit.inspection.fleets import CONF, IF_NEEDED, REPAIR, REPORT, SWAPPINESS, SYSCTL, packages
+from tests.unit.inspection.fleets import CONF, HOUR, IF_NEEDED, REPAIR, REPORT, SWAPPINESS, SYSCTL, packages
 from tests.unit.rollback.fleets import Fleet
 
 
@@ -20,6 +23,7 @@ def copied(world):
         f"/apis/{keys.API_VERSION}/nodewrights/{CR_NAME}",
         {"spec": {"nodeSelectors": None, "packages": {"os": derived}}},
     )
+    plugin.run = mock.patch("time.time", partial(getattr, world, "now"))(plugin.run)
     return plugin
 
 
@@ -82,6 +86,51 @@ def test_a_package_is_not_in_force_during_its_repair_or_if_its_inspection_fails(
     (world.hosts["n2"] / CONF).mkdir()
     world.inspect_now()
     assert reasons(world) == ["Drifted", "Unknown"]
+
+
+@pytest.mark.parametrize("is_inspected", [True, False])
+def test_a_forgotten_pause_gives_no_all_clear_after_two_intervals(fleet, is_inspected):
+    """DAY-4"""
+    world = fleet(1, **REPAIR)
+    world.run()
+    if is_inspected:
+        world.inspect_now()
+    assert (world.finding().report is not None) == is_inspected
+    world.order(pause="true")
+    world.wait(2 * HOUR - 60)
+    done = copied(world).run("inventory --outdated")
+    assert (done.code, "is paused" in done.err, "1 node not inspected" in done.err) == (0, True, not is_inspected)
+    world.wait(120)
+    assert (copied(world).run("inventory --outdated").code, reasons(world)) == (1, ["Unknown"])
+
+
+@pytest.mark.parametrize(
+    ("report", "reason", "message"),
+    [
+        ({"withheld": 2, "gaps": "runc is held"}, "Withheld", "2 withheld updates: runc is held"),
+        ({"unread": 1}, "Withheld", "1 unreadable source"),
+        ({"withheld": 1, "result": "differs", "changes": [{"item": "a"}]}, "Drifted", "a; 1 withheld update"),
+        ({"warnings": ["vim is excluded"]}, None, "vim is excluded"),
+    ],
+)
+def test_withheld_fixes_are_outdated_and_excluded_ones_are_only_shown(fleet, report, reason, message):
+    """DAY-4"""
+    world = fleet(1, done=True, **REPORT)
+    finding = {"about": "", "time": int(world.now), "report": {"result": "same"} | report}
+    world.annotate("n1", **{keys.inspect_key(CR_NAME): json.dumps({"os": finding})})
+    (row,) = (plugin := copied(world)).run("inventory -o json").json
+    assert (row["reason"], row["message"], plugin.run("inventory --outdated").code) == (reason, message, bool(reason))
+
+
+def test_nodes_that_are_never_inspected_or_not_selected_are_counted():
+    """DAY-4"""
+    world = World()
+    world.cr()
+    for name, pool in (("a", "gpu"), ("b", "other"), ("c", "other")):
+        world.node(name, labels={"pool": pool}, nodeState_demo=state_text(entry()))
+    notes = world.run("inventory --outdated").err
+    assert ("1 node never inspected" in notes, "2 nodes not selected" in notes) == (True, True)
+    assert "No selected node is outdated" not in notes
 
 
 @pytest.mark.parametrize(

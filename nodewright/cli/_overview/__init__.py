@@ -1,0 +1,1 @@
+"""`overview`: what needs the user, what runs, what comes next and what is paused (CLI-24)."""
