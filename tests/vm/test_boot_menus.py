@@ -15,8 +15,10 @@ import pytest
 from nodewright.agent.revert_contract import REVERTED
 from tests.boot_menus import MENUS
 from tests.patience import Deadline
-from tests.unit.revert.conftest import host, programs  # noqa: F401
+from tests.unit.revert.conftest import debian, host, programs  # noqa: F401
+from tests.unit.revert.kernels import NEW, OLD
 from tests.unit.revert.test_agent import ARGUMENTS
+from tests.unit.revert.test_kernel_trials import UPTIME
 from tests.vm.machine import built_guest, run, uefi_options
 
 START = 1 << 20
@@ -141,3 +143,16 @@ def test_a_good_argument_is_confirmed_although_grub_has_another_prefix(server):
     assert "nodewright.trial" not in server.host.text("/proc/cmdline")
     server.host.wait(30)
     assert server.job("interrupt", "post-interrupt") == [0, 0]
+
+
+def test_a_kernel_that_grub_cannot_load_returns_to_the_earlier_one(request, grub):
+    """RVT-11. The disk has an image only for the earlier kernel."""
+    chroot = request.getfixturevalue("debian")
+    chroot.install(NEW)
+    assert [chroot.job(name, UPTIME) for name in ("config", "interrupt")] == [0, 0]
+    files = {"grubenv": f"# GRUB Environment Block\nnext_entry={chroot.text('/boot/grub/next')}".ljust(1024, "#")}
+    for each in (chroot / "/boot/grub").glob("*.cfg"):
+        text = each.read_text().replace(f"/boot/vmlinuz-{OLD}", "/vmlinuz nokaslr earlyprintk=ttyS0")
+        files[each.name] = text.replace("/boot/nodewright-initrd", "/vmlinuz.old")
+    line, saved = grub(tuple(files.items()), "")
+    assert ("nodewright.earlier" in line, "nodewright-trial" in saved) == (True, False)

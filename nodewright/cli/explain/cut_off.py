@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from nodewright.agent.declared.ledger import DIRECTORY
 from nodewright.api.durations import SECOND, format_duration
+from nodewright.api.nodewright import InterruptType
 from nodewright.engine.node.stage_warnings import NOT_STARTED_HINT
 from nodewright.engine.node.unresponsive import WAY_OUT, is_ready
 from nodewright.model.node_state import Entry, Stage, State
@@ -38,6 +39,8 @@ def with_cut_off(reason: Reason, cr: CR, outcome: NodeOutcome) -> Reason:
     if entry.unconfirmed and package.revert_after_seconds:
         time = format_duration(round(package.revert_after_seconds * SECOND))
         release = f"the node is Ready again. If the change has cut it off, the host reverts it by itself within {time}"
+        if package.interrupt is not None and package.interrupt.type is InterruptType.REBOOT:
+            release += ". A boot that hangs needs a reset, and without a trial boot a bad kernel needs the console"
     else:
         release = (
             "the node is Ready again. If the change has cut it off, log in to the host, restore the files of package "

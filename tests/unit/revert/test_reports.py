@@ -66,3 +66,15 @@ def test_the_metric_counts_reverted_nodes_until_they_are_edited_or_rerun():
     )
     labels = {"nodewright_name": "demo", "package_name": "os", "package_version": "1.0.0"}
     assert registry.get_sample_value("nodewright_package_reverted_count", labels) == 2
+
+
+@pytest.mark.parametrize("interrupt", ["reboot", "noop"])
+def test_explain_names_the_boots_from_which_no_host_returns(interrupt):
+    """RVT-9, RVT-11"""
+    node = Node(metadata=ObjectMeta(name="n"), status=NodeStatus(conditions=(Condition("Ready", "Unknown"),)))
+    entry = Entry(
+        name="tuning", version="1.0.0", stage=Stage.INTERRUPT, state=State.IN_PROGRESS, run="r", unconfirmed="a"
+    )
+    outcome = NodeOutcome(NodePlan(node), {entry.key: entry}, "in_progress", RUNNING, None)
+    found = with_cut_off(RUNNING, cr_of(SYSCTL, revertAfter="5m", interrupt={"type": interrupt}), outcome)
+    assert ("needs a reset" in found.release) == (interrupt == "reboot")
