@@ -20,7 +20,7 @@ COPY crds/ crds/
 COPY deploy/kustomization.yaml deploy/
 COPY deploy/cluster/ deploy/cluster/
 COPY deploy/operator/ deploy/operator/
-COPY deploy/samples/demo.yaml deploy/samples/
+COPY deploy/samples/ deploy/samples/
 COPY nodewright/ nodewright/
 COPY controller_runtime/ controller_runtime/
 RUN /build/bin/python -m pip wheel --no-deps --no-build-isolation --wheel-dir /wheels . \

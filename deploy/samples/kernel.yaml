@@ -7,8 +7,11 @@ spec:
   nodeSelectors:
     matchLabels:
       pool: gpu
+  priority: 150 # before drivers, which are built for the kernel
   interruptionBudget:
     count: 40
+  workloads:
+    protectFromAutoscalers: true # a drained node looks unused
   packages:
     kernel:
       version: 6.8.0

@@ -1,4 +1,4 @@
-# Share the nodes with health agents and other operators. Keep the entries of those that you run.
+# Shares the nodes with health agents and other operators. Keep the entries of those that you run.
 # Try it:
 #   nodewright simulate deploy/samples/gpu-driver.yaml deploy/samples/other-controllers.yaml \
 #     --nodes 4 --fail node=node-0001:quarantine=1800

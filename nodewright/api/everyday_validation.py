@@ -1,6 +1,8 @@
 """The admission rules of reboots, OS updates and recurring scripts (DAY-1 to DAY-3)."""
 
+import re
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 
 from nodewright.api.host import Host
 from nodewright.api.inspection import DriftMode
@@ -33,6 +35,7 @@ def everyday_warnings(package: Package, host: Host, path: str) -> Iterator[Fault
         for field in [child(where, "maxUptime")] * bool(host.max_uptime) + repeated:
             yield Fault(field, None, f"has no effect after the rollout; {_REPAIR}")
     yield from _update_warnings(package, host, where)
+    yield from _near_misses(package, host, child(where, "osUpdates"))
 
 
 def future_warnings(spec: NodeWrightSpec, now: float) -> Iterator[Fault]:
@@ -54,6 +57,31 @@ def _update_warnings(package: Package, host: Host, path: str) -> Iterator[Fault]
         yield Fault(child(path, "osUpdates"), None, message)
     elif host.os_updates is not None and host.os_updates.live and not package.interrupts_if_needed:
         yield Fault(child(path, "osUpdates", "live"), None, "has no effect; set interruptPolicy: IfNeeded")
+
+
+def _near_misses(package: Package, host: Host, path: str) -> Iterator[Fault]:
+    updates = host.os_updates
+    if updates is None:
+        return
+    if package.drift_detection is None:
+        yield Fault(path, None, f"installs updates only once; {_REPAIR}")
+    elif package.drift_detection.mode is not DriftMode.REPAIR:
+        yield Fault(path, None, f"installs updates once, and only reports later ones; {_REPAIR}")
+    if package.interrupt is not None and not package.interrupts_if_needed:
+        yield Fault(path, None, "also drains nodes that have no updates; set interruptPolicy: IfNeeded")
+    if package.interrupt is not None and not _has_reboot(package):
+        yield Fault(path, None, "never starts a new kernel without a reboot; set interrupt: {type: reboot}")
+    for field, patterns in (("exclude", updates.exclude), ("include", updates.include)):
+        for index, pattern in enumerate(patterns):
+            where, meant = child(path, field, index), re.sub(r"(?<!\d)\.[*+]", "*", pattern)  # python3.* is a glob
+            if meant != pattern:
+                yield Fault(
+                    where, pattern, f"is not a regular expression, so its dot is literal; did you mean {meant}?"
+                )
+            elif field == "exclude" and pattern == "*":
+                yield Fault(where, pattern, "leaves out every update, also those in include; name the packages")
+            elif field == "include" and any(fnmatchcase(pattern, each) for each in updates.exclude):
+                yield Fault(where, pattern, "has no effect, because exclude matches it too; remove one of them")
 
 
 def _reboots(host: Host) -> dict[str, str]:

@@ -62,6 +62,9 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
         if setter := _SET_BY.get(path_of(key)):
             message = f"is also set by {setter} when it starts, so another value does not last; remove it here"
             yield Fault(entry(child(path, "sysctls"), key), None, message)
+    if host.os_packages and not has_interrupt:
+        message = "can restart services beside workloads; to drain first, add interrupt: {type: noop}"
+        yield Fault(child(path, "osPackages"), None, message)
     for index, package in enumerate(host.os_packages):
         if package.name in _ESSENTIAL_PACKAGES and package.state is Presence.ABSENT:
             yield Fault(
@@ -87,7 +90,9 @@ def host_warnings(host: Host, path: str, *, has_interrupt: bool) -> Iterator[Fau
 
 
 def restart_warnings(host: Host, path: str, interrupt: Interrupt | None) -> Iterator[Fault]:
-    """Yield the files of containerd in a package whose interrupt leaves it running (CFG-4)."""
+    """Yield the edited units and the files of containerd that the package's interrupt does not restart (CFG-4)."""
+    if interrupt is not None and interrupt.type is not InterruptType.REBOOT:
+        yield from _unrestarted_units(host, path, interrupt)
     if interrupt is None or interrupt.type is not InterruptType.SERVICE:
         return
     if not _RUN_CONTAINERD.isdisjoint(each.removesuffix(".service") for each in interrupt.services):
@@ -97,6 +102,18 @@ def restart_warnings(host: Host, path: str, interrupt: Interrupt | None) -> Iter
             if _OF_CONTAINERD.fullmatch(normalized(file)):
                 message = "is read only when containerd starts; add containerd to the interrupt's services"
                 yield Fault(child(path, kind, index, "path"), file, message)
+
+
+def _unrestarted_units(host: Host, path: str, interrupt: Interrupt) -> Iterator[Fault]:
+    listed = {each.removesuffix(".service") for each in interrupt.services if interrupt.type is InterruptType.SERVICE}
+    restarted = listed.union(*(distributions.UNITS.get(each, ()) for each in listed))
+    for index, unit in enumerate(host.units):
+        runs = unit.state is UnitState.STARTED or (unit.state is None and bool(unit.dropins))
+        is_edited = unit.content is not None or bool(unit.dropins)
+        is_service = unit.name.endswith(".service") and "@." not in unit.name
+        if is_service and runs and is_edited and unit.name.removesuffix(".service") not in restarted:
+            message = "keeps its earlier settings after an edit, because nothing restarts it"
+            yield Fault(child(path, "units", index), unit.name, f"{message}; list it in a service interrupt")
 
 
 def _argument_warnings(host: Host, path: str) -> Iterator[Fault]:

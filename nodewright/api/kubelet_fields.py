@@ -1,4 +1,4 @@
-"""The fields of the KubeletConfiguration in Kubernetes 1.36, with their types (CFG-2). This is only data.
+"""The fields of the KubeletConfiguration in Kubernetes 1.37, with their types (CFG-2). This is only data.
 
 A type is `bool`, `str` or a `Scalar`; a tuple of the allowed strings; a list with the type of its items; or a map.
 """
@@ -83,7 +83,7 @@ FIELDS: Final[dict[str, Any]] = {
         tlsCipherSuites
         """,
     ),
-    **_all({ANY_KEY: str}, "cpuManagerPolicyOptions qosReserved topologyManagerPolicyOptions"),
+    **_all({ANY_KEY: str}, "cpuManagerPolicyOptions defaultPodSysctls qosReserved topologyManagerPolicyOptions"),
     **_all({ANY_KEY: Scalar.THRESHOLD}, "evictionHard evictionSoft"),
     **_all({ANY_KEY: Scalar.QUANTITY}, "kubeReserved systemReserved"),
     "evictionMinimumReclaim": {ANY_KEY: Scalar.RECLAIM},

@@ -18,6 +18,8 @@ from nodewright.api.other_controllers import other_controller_faults
 from nodewright.api.selectors import label_faults, selector_faults
 from nodewright.api.shape import Fault, bounds_faults, child, merge_faults, parse_leniently
 
+_QUORUM_ROLES = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/etcd")
+
 
 def check_maintenance_policy(raw: bytes | str | Mapping[str, Any]) -> list[Fault]:
     """Return all errors of a raw MaintenancePolicy. Never raises."""
@@ -36,7 +38,9 @@ def all_faults(spec: MaintenancePolicySpec, shape: list[Fault]) -> list[Fault]:
 def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[str, str]] | None = None) -> list[Fault]:
     """Return the warnings about a valid spec. `nodes` has the labels of the cluster's nodes, if they are known."""
     warnings = []
-    if nodes is not None and not any(map(spec.node_selector.matcher, nodes)):
+    # A managed cluster shows no control plane nodes, and needs no protection for them.
+    is_for_quorum = any(spec.node_selector.canonical() == {(role, "Exists", frozenset())} for role in _QUORUM_ROLES)
+    if nodes is not None and not is_for_quorum and not any(map(spec.node_selector.matcher, nodes)):
         warnings.append(
             Fault("spec.nodeSelector", None, "selects no node, so the policy has no effect; check the labels")
         )

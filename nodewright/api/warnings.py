@@ -110,6 +110,10 @@ def _spec_warnings(spec: NodeWrightSpec, settings: WarningSettings) -> Iterator[
     if spec.sequencing is Sequencing.ALL and spec.runtime_required:
         message = "with runtimeRequired keeps new nodes tainted until every selected node is complete"
         yield Fault("spec.sequencing", "all", message)
+    recurs = (each.host.has_recurring_work for each in spec.packages.values() if each.host and each.drift_detection)
+    if spec.sequencing is Sequencing.ALL and any(recurs):
+        message = "does not hold later NodeWrights while recurring work is only due; put that work into one NodeWright"
+        yield Fault("spec.sequencing", "all", message)
     if spec.auto_taint_new_nodes and not spec.runtime_required:
         yield Fault("spec.autoTaintNewNodes", True, "has no effect without runtimeRequired: true")
     if spec.drain_config.on_timeout is OnTimeout.DEFER and not spec.drain_config.defers:

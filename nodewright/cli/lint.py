@@ -36,6 +36,7 @@ from nodewright.manifests.reader import (
 )
 from nodewright.manifests.tolerance import policy_budget_warnings
 from nodewright.migration.mirror import skyhook_spec
+from nodewright.model._interference import Interference
 from nodewright.model.maintenance import limited_nodes, read_maintenance
 from nodewright.words import counted, printable
 
@@ -115,6 +116,7 @@ def find(files: Sequence[str]) -> list[Finding]:
         it.name: it for it in documents if it.kind == keys.NODEWRIGHT_KIND and it.name in specs
     }.items():
         found += (_finding(document, "warning", each) for each in policy_budget_warnings(specs[name], documents))
+    found += _interference(documents, specs)
     if not seen and all(each.message == NO_OBJECTS for each in found):
         kinds = f"{keys.NODEWRIGHT_KIND}, {keys.DEPLOYMENT_POLICY_KIND} or {keys.MAINTENANCE_POLICY_KIND}"
         return [_of_file(f"{', '.join(files)}: no {kinds} found")]
@@ -122,6 +124,15 @@ def find(files: Sequence[str]) -> list[Finding]:
     limiting = limited_nodes(read_maintenance(it.name, it.fields.get("spec")) for it in policies)
     limited = {name for name, spec in specs.items() if any(it.empty or it == spec.node_selectors for it in limiting)}
     return [each for each in found if not (each.name in limited and each.code == NO_BUDGET)]
+
+
+def _interference(documents: Sequence[Document], specs: dict[str, NodeWrightSpec]) -> Iterator[Finding]:
+    """Compare each NodeWright with the others and with the policies, and report each warning once (ADM-20b)."""
+    given = {it.name: it for it in documents if it.kind == keys.NODEWRIGHT_KIND and it.name in specs}
+    policies = (it for it in documents if it.kind == keys.MAINTENANCE_POLICY_KIND)
+    compared = Interference(specs, [read_maintenance(it.name, it.fields.get("spec")) for it in policies])
+    found = {str(each): (document, each) for name, document in given.items() for each in compared.of_nodewright(name)}
+    return (_finding(document, "warning", each) for document, each in found.values())
 
 
 def _in_file(

@@ -1,5 +1,4 @@
-# A NodeWright rolls packages out to the nodes that it selects. Save this as NAME.yaml, edit it, and then:
-#
+# Save this as NAME.yaml and edit it. `nodewright init --list` has recipes for common jobs.
 #   nodewright lint NAME.yaml              # check it
 #   nodewright simulate NAME.yaml          # see the rollout, without a cluster
 #   kubectl nodewright plan -f NAME.yaml   # see what it would do on your cluster
@@ -9,39 +8,29 @@ kind: NodeWright
 metadata:
   name: "NAME"
 spec:
-  # The nodes to change. An empty selector selects every node. To try it on one node:
-  #   kubectl label node <node> example.com/nodewright=enabled
+  # The nodes to change. Give one node this label to try it there.
   nodeSelectors:
-    matchLabels:
-      example.com/nodewright: enabled
-
-  # How many nodes are changed at the same time. Use percent instead of count for a share of the nodes.
-  interruptionBudget:
-    count: 2
-
-  # Halt if a changed node does not stay Ready. One failure is tolerated for every ten nodes that have passed.
-  health:
-    maxFailedPercent: 10
-
-  # This package declares the state of the host. For a package with its own image, see `nodewright init --image`.
+    matchLabels: {example.com/nodewright: enabled}
+  priority: 100 # lower goes first: urgent fixes have 10, settings 100 (150 with an interrupt), drivers 300
+  interruptionBudget: {percent: 10} # how many nodes change at a time; at least one
+  health: {maxFailed: 1, maxFailedPercent: 5} # halt for a bad change, not for one broken node
+  runtimeRequired: true # a node that joins with the start-up taint gets this before any workload
+  newNodeBudget: {percent: 100} # such nodes do not wait for each other
   packages:
-    tuning:
+    tuning: # for a package with its own image, see `nodewright init --image`
       version: 1.0.0 # an edit needs no new version
-
+      uninstall: {enabled: true} # deleting the NodeWright undoes the change
+      revertAfter: 10m # a node that this cuts off undoes it by itself
+      driftDetection: {interval: 24h, mode: Repair} # restore it where it is lost
       # Each setting takes effect and survives a reboot. Remove one, and the original returns.
       # There are also osPackages, files, lines, kernelModules, sysfs, kernelArguments, units and scripts.
       host:
         sysctls:
           vm.swappiness: 1
-
-      # Cordon and drain each node, then reboot it, also after an edit. Other types: service, restartAllServices, noop.
+      # Drain each node, then reboot it. Other types: service, restartAllServices, noop.
       # interrupt:
       #   type: reboot
-
-      # Restore the originals when this NodeWright is deleted, and allow `kubectl nodewright package uninstall tuning`.
-      # uninstall:
-      #   enabled: true
-
+      # interruptPolicy: IfNeeded
     # A second package, which starts on each node when the first is complete there.
     # drivers:
     #   image: registry.example.com/packages/drivers

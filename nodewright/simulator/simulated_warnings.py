@@ -10,6 +10,7 @@ from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault
 from nodewright.api.warnings import WarningSettings, warn_nodewright, warn_policy
 from nodewright.manifests.reader import Document, Manifests
+from nodewright.model._interference import Interference
 from nodewright.model.maintenance import Maintenance
 from nodewright.model.objects import Node
 from nodewright.operator.admission.fleet import Fleet
@@ -43,6 +44,7 @@ class AdmissionWarnings:
             yield from fleet_warnings(name, spec, self._specs.get(name), fleet, WarningSettings())
             others = {key: each for key, each in (self._specs | manifests.nodewrights).items() if key != name}
             yield from conflict_warnings(spec, others)
+            yield from Interference(others | {name: spec}, fleet.maintenance, fleet.nodes).of_nodewright(name)
         elif document.kind == keys.DEPLOYMENT_POLICY_KIND:
             yield from warn_policy(manifests.policies[name])
         elif (policy := manifests.maintenance[name].spec) is not None:

@@ -7,15 +7,19 @@ spec:
   nodeSelectors:
     matchLabels: {example.com/nodewright: enabled}
   additionalTolerations: [{key: nvidia.com/gpu, operator: Exists}] # GPU nodes often have this taint
-  priority: 100 # after urgent fixes, before anything that waits for a window
+  priority: 150 # after settings that need no drain, before drivers
   interruptionBudget: {percent: 10} # at least one node
   health: {soak: 2m, maxFailed: 1, maxFailedPercent: 5} # halt for a bad change, not for one broken node
+  drainConfig: {timeout: 30m, onTimeout: Defer} # a node that cannot be drained goes last
+  workloads: {honorPodAnnotation: true, busyNodes: Defer} # so does one with a non-interruptible pod
   runtimeRequired: true # a node that joins with the start-up taint gets this before any workload
   newNodeBudget: {percent: 100} # such nodes do not wait for each other
   packages:
     iscsi:
       version: 1.0.0
       uninstall: {enabled: true} # deleting the NodeWright undoes the change
+      interrupt: {type: noop} # drain first, because an install can restart services
+      interruptPolicy: IfNeeded # no drain where this is already in effect
       driftDetection: {interval: 24h, mode: Repair} # restore it where it is lost
       host:
         osPackages:

@@ -11,30 +11,40 @@ from nodewright.cli.flags import OfflineCommand, Output, flags_of
 
 def init(
     context: typer.Context,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="The name of the new NodeWright.")] = "demo",
+    name: Annotated[
+        str | None,
+        typer.Argument(metavar="NAME", help="The name of the new NodeWright. Default: demo, or that of the recipe."),
+    ] = None,
     image: Annotated[
         bool, typer.Option("--image", help="Use a package with its own image, not a host package.")
     ] = False,
+    list_: Annotated[bool, typer.Option("--list", help="List the recipes.")] = False,
+    recipe: Annotated[str | None, typer.Option("--recipe", metavar="RECIPE", help="Print this recipe.")] = None,
+    selector: Annotated[
+        str | None, typer.Option("--selector", "-l", metavar="LABELS", help="The nodes to select, such as pool=a.")
+    ] = None,
+    window: Annotated[
+        str | None,
+        typer.Option("--window", metavar="WINDOW", help="The window of a maintenance recipe, such as 'Sat 22:00 8h'."),
+    ] = None,
+    time_zone: Annotated[
+        str | None, typer.Option("--time-zone", metavar="ZONE", help="The window's IANA time zone. Default: UTC.")
+    ] = None,
 ) -> None:
-    """Print a commented NodeWright to start from.
+    """Print a commented NodeWright to start from, or the recipe for a job.
 
-    Example: nodewright init > demo.yaml && nodewright simulate demo.yaml
+    Example: nodewright init --recipe security-updates --selector pool=a | kubectl apply -f -
     """
-    from importlib.resources import files
+    from nodewright.cli import _init
 
-    import yaml
-
-    from nodewright.manifests.reader import documents_in, faults_of
-
-    starter = "starter-image.yaml" if image else "starter.yaml"
-    text = files("nodewright.manifests").joinpath(starter).read_text(encoding="utf-8")
-    (document,) = documents_in("init", text)
-    document.fields["metadata"]["name"] = name
-    for fault in faults_of(document) or ():
-        raise typer.BadParameter(str(fault), param_hint="NAME")
-    text = text.replace("NAME", name)
-    is_json = flags_of(context).output is Output.JSON
-    sys.stdout.write(json.dumps(yaml.safe_load(text), indent=2) + "\n" if is_json else text)
+    output = flags_of(context).output
+    if list_ + image + (recipe is not None) > 1:
+        raise typer.BadParameter("use only one of --list, --recipe and --image")
+    if list_:
+        sys.stdout.write(_init.listing(output))
+        return
+    text = _init.manifest(name, image=image, recipe=recipe, selector=selector, window=window, zone=time_zone)
+    sys.stdout.write(_init.as_json(text) if output is Output.JSON else text)
 
 
 def manifests(

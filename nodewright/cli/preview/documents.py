@@ -18,6 +18,7 @@ from nodewright.cli.preview.applied import as_applied
 from nodewright.cli.preview.local_stores import STORES, imagine
 from nodewright.cli.preview.verdict import is_admitted, tell_warning
 from nodewright.manifests.reader import Document, ManifestError, faults_of, read_documents
+from nodewright.model._interference import Interference
 from nodewright.model.maintenance import read_maintenance
 
 
@@ -113,6 +114,7 @@ async def admitted(session: Session, documents: Sequence[Document]) -> list[tupl
         _warn_of_stored_policy(session, sight, document, ours)
         if not found:
             _warn_of_maintenance(session, sight, ours)
+            _warn_of_held(session, sight, ours)
         found.append((document, sight))
     return None if refused else found
 
@@ -124,6 +126,19 @@ def _warn_of_maintenance(session: Session, sight: Sight, given: Sequence[Documen
         labels = (node.metadata.labels for node in sight.stores.nodes.values())
         for warning in () if spec is None else maintenance_warnings(spec, labels):
             tell_warning(session, document, str(warning))
+
+
+def _warn_of_held(session: Session, sight: Sight, given: Sequence[Document]) -> None:
+    """Report how the given MaintenancePolicies hold the cluster's other NodeWrights (ADM-20b)."""
+    parsed = {each.name: parse_nodewright(each.fields) for each in given if each.kind == keys.NODEWRIGHT_KIND}
+    ours = {name: each.spec for name, each in parsed.items() if not isinstance(each, list)}
+    specs = {cr.name: cr.spec for cr in sight.catalog.crs() if cr.spec is not None} | ours
+    compared = Interference(specs, sight.catalog.maintenance(), list(sight.stores.nodes.values()))
+    reported = {each.message for name in ours for each in compared.of_nodewright(name)}
+    for document in (each for each in given if each.kind == keys.MAINTENANCE_POLICY_KIND):
+        for warning in compared.of_policy(read_maintenance(document.name, document.fields.get("spec"))):
+            if warning.message not in reported:
+                tell_warning(session, document, str(warning))
 
 
 def _warn_of_stored_policy(session: Session, sight: Sight, document: Document, given: Sequence[Document]) -> None:

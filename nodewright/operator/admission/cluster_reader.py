@@ -8,7 +8,7 @@ from typing import Protocol
 
 from controller_runtime.clock import Clock
 from controller_runtime.transport import NotFound, Resource
-from nodewright.api.keys import is_dns_subdomain
+from nodewright.api.keys import DISABLE, is_dns_subdomain
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.model.effective_spec import with_rollback
 from nodewright.model.objects import Node, ObjectMeta
@@ -89,6 +89,14 @@ class ClusterReader:
     def other_specs(self, name: str) -> dict[str, NodeWrightSpec]:
         """Return the readable specs of all NodeWrights except `name`."""
         return {cr.name: cr.spec for cr in self._catalog.crs() if cr.spec is not None and cr.name != name}
+
+    def _active(self) -> list[CR]:
+        """Return the NodeWrights that are neither disabled nor being deleted."""
+        return [
+            cr
+            for cr in self._catalog.crs()
+            if cr.meta.deletion_timestamp is None and cr.meta.annotations.get(DISABLE) != "true"
+        ]
 
     def users_of_policy(self, name: str) -> list[str]:
         """Return the sorted names of the NodeWrights that use the policy."""

@@ -13,8 +13,10 @@ from nodewright.api.shape import Fault, child, entry
 from nodewright.api.versions import VersionChange, compare_versions, is_order_surprising
 from nodewright.api.warnings import NO_BUDGET, WarningSettings
 from nodewright.engine.node.never_served import is_untouched
+from nodewright.model._interference import has_interrupt
 from nodewright.model.maintenance import limited_nodes
 from nodewright.model.node_state import Malformed, Stage, State, parse
+from nodewright.model.objects import Node
 from nodewright.operator.admission.fleet import Fleet
 from nodewright.operator.admission.quorum import quorum_warnings
 from nodewright.words import counted
@@ -27,6 +29,8 @@ def fleet_warnings(
     """Yield the warnings about the NodeWright `name`. `before` is its stored spec, or None if it is new."""
     yield from quorum_warnings(spec, fleet)
     yield from _resource_warnings(spec, fleet)
+    yield from _autoscaler_warnings(spec, fleet)
+    yield from _single_slot_warnings(spec, fleet)
     if any(package.drift_detection for package in spec.packages.values()):
         yield from rate_warnings(spec, len(fleet.selected(spec)))
     if spec.runtime_required and spec.auto_taint_new_nodes:
@@ -71,6 +75,42 @@ def _resource_warnings(spec: NodeWrightSpec, fleet: Fleet) -> Iterator[Fault]:
             effect = "skips them" if selector is None else "fails unless the change adds it"
             message = f"is reported by no selected node, so the check {effect}; {way_out}"
             yield Fault(child(path, "allocatable"), check.allocatable, message)
+
+
+def _autoscaler_warnings(spec: NodeWrightSpec, fleet: Fleet) -> Iterator[Fault]:
+    """Warn that a drained node looks unused to an autoscaler (WRK-9)."""
+    if spec.health is not None or spec.workloads.protect_from_autoscalers or not has_interrupt(spec):
+        return
+    if managed := sum(map(_is_autoscaled, fleet.selected(spec))):
+        message = (
+            f"is not set, so the autoscaler of {counted(managed, 'selected node')} can remove a drained node "
+            "during its change; set it to true, or add spec.health"
+        )
+        yield Fault("spec.workloads.protectFromAutoscalers", None, message)
+
+
+def _is_autoscaled(node: Node) -> bool:
+    """Karpenter labels its nodes. Cluster Autoscaler only marks some, so it can go unnoticed."""
+    marks = (*node.metadata.labels, *(taint.key for taint in node.spec.taints))
+    return any(
+        each == "karpenter.sh/nodepool" or "clusterautoscaler" in each.replace("-", "").lower() for each in marks
+    )
+
+
+def _single_slot_warnings(spec: NodeWrightSpec, fleet: Fleet) -> Iterator[Fault]:
+    """Warn if a percentage comes to one node, so that the first failure fills the budget (UNA-1)."""
+    percent = spec.interruption_budget.percent if spec.interruption_budget else None
+    tolerance = spec.health.max_failed_percent if spec.health else 0
+    if not percent or not tolerance or percent < tolerance:  # the last has a warning on any fleet
+        return
+    nodes = len(fleet.selected(spec))
+    expects_to_continue = percent == tolerance or (nodes - 2) * tolerance >= 100
+    if nodes > 2 and nodes * percent < 200 and expects_to_continue:
+        message = (
+            f"comes to one node of {nodes}, so one failed node uses up the budget in spite of maxFailedPercent; "
+            "raise it, or use count: 2"
+        )
+        yield Fault("spec.interruptionBudget.percent", percent, message)
 
 
 def _taint_warnings(spec: NodeWrightSpec, fleet: Fleet, taint_key: str) -> Iterator[Fault]:

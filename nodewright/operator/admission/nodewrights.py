@@ -5,16 +5,20 @@ It applies the rules of `nodewright.api`, and the rules that depend on the clust
 
 import asyncio
 import time
+from collections.abc import Iterator
 from typing import Final
 
 from controller_runtime.transport import ApiError, TransportError
 from controller_runtime.webhook import AdmissionRequest, Admitted, Operation, allow, decode_field, decode_fields, deny
 from nodewright.api import keys
 from nodewright.api.everyday_validation import future_warnings
+from nodewright.api.instants import parse_instant
 from nodewright.api.nodewright import Metadata, NodeWright, NodeWrightSpec
-from nodewright.api.shape import Fault, parse_leniently
+from nodewright.api.shape import Fault, entry, parse_leniently
 from nodewright.api.validation import name_faults
 from nodewright.api.warnings import WarningSettings, warn_nodewright
+from nodewright.model._interference import Interference
+from nodewright.operator.admission._waits import wait_warnings
 from nodewright.operator.admission.answers import answer
 from nodewright.operator.admission.cluster_reader import ClusterReader
 from nodewright.operator.admission.fleet_warnings import fleet_warnings, true_on
@@ -42,7 +46,11 @@ class NodeWrightValidator:
         parsed, faults = parse_leniently(NodeWright, rest, path="")
         metadata = parsed.metadata
         warnings = warn_nodewright(parsed.spec, labels=metadata.labels, annotations=metadata.annotations)
+        stored, _ = parse_leniently(Metadata, decode_field(old or {}, "metadata") or {}, path="metadata")
+        warnings += _dropped_rollback(stored, metadata)
         if old is not None and same_spec(request):
+            if _is_urgent(metadata) and not _is_urgent(stored):
+                warnings += self._waits(metadata, Verdict(new.get("spec"), self._settings).spec)
             # Errors in an unchanged spec never block updates of metadata, finalizers or status (ADM-24).
             return answer(request, (), warnings)
         before = None if old is None else Verdict(old.get("spec"), self._settings).spec
@@ -54,10 +62,14 @@ class NodeWrightValidator:
         else:
             faults += verdict.faults
         try:
-            faults += await self._policy_faults(verdict.spec, before)
+            missing = await self._policy_faults(verdict.spec, before)
         except (ApiError, TransportError) as error:
             what = f"DeploymentPolicy {verdict.spec.deployment_policy} could not be read: {error}; try again"
             return deny(what, code=503, reason="ServiceUnavailable")
+        if request.dry_run:  # the same dry run may contain the policy, which it does not store
+            warnings += missing
+        else:
+            faults += missing
         warnings += verdict.warnings
         if any(package.host for package in verdict.spec.packages.values()):
             from nodewright.api.host_conflicts import conflict_warnings
@@ -68,7 +80,6 @@ class NodeWrightValidator:
             nodes = self._cluster.nodes
             held = holders(request.name or metadata.name, list(nodes.values()))
             if old is not None and before is not None:
-                stored, _ = parse_leniently(Metadata, decode_field(old, "metadata") or {}, path="metadata")
                 was = self._cluster.effective(metadata.name, before, stored.annotations)
                 edited = self._cluster.effective(metadata.name, verdict.spec, metadata.annotations)
                 faults += edit_faults(was, edited, held, nodes)
@@ -79,7 +90,17 @@ class NodeWrightValidator:
             warnings = true_on(self._cluster.fleet, verdict.spec, warnings)
             warnings += fleet_warnings(name, verdict.spec, before, self._cluster.fleet, self._settings)
             warnings += future_warnings(verdict.spec, time.time())
+            warnings += self._interference(name, verdict.spec)
+            warnings += self._waits(metadata, verdict.spec)
         return answer(request, faults, warnings)
+
+    def _interference(self, name: str, spec: NodeWrightSpec) -> Iterator[Fault]:
+        fleet, specs = self._cluster.fleet, {cr.name: cr.spec for cr in self._cluster._active() if cr.spec is not None}
+        return Interference(specs | {name: spec}, fleet.maintenance, fleet.nodes).of_nodewright(name)
+
+    def _waits(self, metadata: Metadata, spec: NodeWrightSpec) -> Iterator[Fault]:
+        others = [cr for cr in self._cluster._active() if cr.name != metadata.name]
+        return wait_warnings(metadata.name, spec, others, self._cluster.fleet, is_urgent=_is_urgent(metadata))
 
     async def _policy_faults(self, spec: NodeWrightSpec, before: NodeWrightSpec | None) -> list[Fault]:
         """Check that the DeploymentPolicy exists, on create and when `spec.deploymentPolicy` changes (ADM-2).
@@ -100,6 +121,21 @@ def same_spec(request: AdmissionRequest) -> bool:
     if new.get("spec") == old.get("spec"):
         return True  # the API server serializes equal values identically
     return bool((decode_field(new, "spec") or {}) == (decode_field(old, "spec") or {}))
+
+
+def _is_urgent(metadata: Metadata) -> bool:
+    return (parse_instant(metadata.annotations.get(keys.URGENT_UNTIL, "")) or 0) > time.time()
+
+
+def _dropped_rollback(old: Metadata, new: Metadata) -> Iterator[Fault]:
+    """Warn about an update like `kubectl replace`. The operator and `rollback --cancel` keep the count (RBK-3)."""
+    is_dropped = keys.ROLLBACK in old.annotations and not new.annotations.keys() & {keys.ROLLBACK, keys.ROLLBACK_COUNT}
+    if is_dropped:
+        message = (
+            "is removed, which ends the rollback, so the packages of this manifest roll out; "
+            f"if they are the withdrawn ones, run: kubectl nodewright rollback {new.name}"
+        )
+        yield Fault(entry("metadata.annotations", keys.ROLLBACK), None, message)
 
 
 def _concerns_nodes(new: NodeWrightSpec, old: NodeWrightSpec | None) -> bool:

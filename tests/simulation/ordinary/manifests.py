@@ -24,8 +24,11 @@ def gpu_sample(budget=0, **health):
 
 
 def readme(budget=5, **patch):
+    """The README's package without the protections around it, as in many existing manifests."""
     blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)
     block = next(each for each in blocks if "kind: NodeWright" in each)
+    protections = "priority|interruptionBudget|health|runtimeRequired|interruptPolicy|driftDetection"
+    block = re.sub(rf"(?m)^ +({protections}):.*\n", "", block)
     return _patched(block, {"interruptionBudget": {"count": budget}, **patch})
 
 

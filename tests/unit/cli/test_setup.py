@@ -24,7 +24,7 @@ def test_the_first_nodewright_passes_lint_and_completes_in_a_simulation(world):
 @pytest.mark.parametrize("command", ["init", "init --image"])
 def test_the_first_nodewright_earns_tolerance(world, command):
     """UNA-1."""
-    assert objects_in(world.run(command).out, plural="")[0]["spec"]["health"] == {"maxFailedPercent": 10}
+    assert objects_in(world.run(command).out, plural="")[0]["spec"]["health"] == {"maxFailed": 1, "maxFailedPercent": 5}
 
 
 def test_the_commented_out_fields_are_valid_too(world):

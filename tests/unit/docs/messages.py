@@ -29,6 +29,7 @@ from nodewright.cli import lint
 from nodewright.manifests.reader import ManifestError, documents_in, faults_of, read_manifests
 from tests.unit.engine import cluster as engine_cluster
 from tests.unit.operator import test_fleet_warnings as fleet
+from tests.unit.operator import test_interference as others
 from tests.unit.operator.reviewing import UNREACHABLE, Cluster, cr, policy
 from tests.unit.rollback import fleets
 
@@ -304,6 +305,12 @@ def about_nodes() -> Iterator[Case]:
         (tuning(configMap={"a": ""}), tuning()),
     ):
         yield Case("ADM-20a", fleet.warned(spec, fleet.cluster(), before=before).splitlines)
+    yield Case("ADM-20a", fleet.warned(others.SLOW, others.AUTOSCALED).splitlines)
+    yield Case("ADM-20a", fleet.warned(others.TOLERANT, fleet.cluster()).splitlines)
+    for objects, cause, _ in others.IN_THE_WAY.values():
+        yield Case("ADM-20b", lambda given=(*objects, cause): asyncio.run(others.admitted(given)))
+    yield Case("ADM-20b", lambda: asyncio.run(others.behind(stalled="True")))
+    yield Case("ADM-20", lambda: asyncio.run(others.after_rollback({})))
 
 
 def maintenance_policies() -> Iterator[Case]:
@@ -453,6 +460,7 @@ def inspections() -> Iterator[Case]:
         {"host": {"osUpdates": {"live": True}}, "interrupt": {"type": "reboot"}},
     ):
         yield from _warned({"packages": {"tuning": reboots | package}})
+    yield from _warned(*others.NEAR_MISSES.values())
     later = {"packages": {"tuning": reboots | {"host": {"bootedAfter": "2099-01-01T00:00:00Z"}}}}
     future = future_warnings(NodeWrightSpec.model_validate_json(json.dumps(later)), 0)
     shown = [f"{each.path}: {each.message}" for each in future]

@@ -169,7 +169,7 @@ def test_lint_tries_a_match_on_other_declared_lines_unless_that_may_take_long(ma
 
 
 def test_init_prints_a_host_package_unless_an_image_is_asked_for():
-    assert yaml.safe_load(run("init")[1])["spec"]["packages"] == {"tuning": {"version": "1.0.0", **ONE}}
+    assert yaml.safe_load(run("init")[1])["spec"]["packages"]["tuning"]["host"] == ONE["host"]
     text = run("init", "--image")[1]
     assert "image" in yaml.safe_load(text)["spec"]["packages"]["tuning"]
     assert run("lint", "-", text=text)[0] == 0

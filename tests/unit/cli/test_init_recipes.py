@@ -1,0 +1,98 @@
+"""`init --recipe`, and the standard that the recipes follow (CLI-19b)."""
+
+import pytest
+
+from nodewright.manifests._recipes import MAINTENANCE, recipes, text_of
+from nodewright.manifests.objects import objects_in
+from tests.unit.cli.test_simulate import simulate
+from tests.unit.docs.pages import ROOT, blocks
+
+
+def printed(world, options):
+    text = world.run(f"init {options}").out
+    linted = world.run("lint -", stdin=text)
+    assert (linted.code, linted.out, world.requests) == (0, "", [])
+    return objects_in(text, plural="")
+
+
+def test_the_list_names_every_recipe_and_each_is_printed_as_shipped(world):
+    names = [line.split()[0] for line in world.run("init --list").out.splitlines()]
+    assert names == [each["name"] for each in world.run("init --list -o json").json] == list(recipes())
+    assert world.run("init --recipe sysctls").out == (ROOT / "deploy/samples/host/sysctls.yaml").read_text()
+    assert world.run("init --recipe fleet -o json").json["items"] == printed(world, "--recipe fleet")
+
+
+@pytest.mark.parametrize("recipe", recipes())
+def test_a_name_and_a_selector_reach_every_object_but_leave_the_quorum_protected(world, recipe):
+    objects = printed(world, f"123 --recipe {recipe} --selector 'a=y,b=1e3,!c'")
+    wanted = {"matchLabels": {"a": "y", "b": "1e3"}, "matchExpressions": [{"key": "c", "operator": "DoesNotExist"}]}
+    specs = {each["metadata"]["name"]: each["spec"] for each in objects}
+    for name, spec in specs.items():
+        assert name.startswith("123")
+        assert spec.get("deploymentPolicy", name) in specs
+        is_selected = spec.get("nodeSelectors", spec.get("nodeSelector")) == wanted
+        assert is_selected != name.endswith(("control-plane", "etcd", "gpu-canary"))
+
+
+@pytest.mark.parametrize(
+    ("recipe", "text", "window", "remaining"),
+    [
+        (MAINTENANCE[0], "sat-mon,Wed 2:00 3h", (["Sat", "Sun", "Mon", "Wed"], "02:00", "3h"), "45m"),
+        (MAINTENANCE[1], "22:00 45m", ("22:00", "45m"), "22m"),
+        (MAINTENANCE[2], "Sun 23:59 1m", (["Sun"], "23:59", "1m"), "0m"),
+    ],
+)
+def test_each_maintenance_recipe_takes_a_window(world, recipe, text, window, remaining):
+    _, policy = printed(world, f"--recipe {recipe} --window '{text}' --time-zone Asia/Tokyo -l pool=a")
+    assert [tuple(each.values()) for each in policy["spec"].pop("windows")] == [window]
+    selector = {"matchLabels": {"pool": "a"}}
+    assert policy["spec"] == {"nodeSelector": selector, "timeZone": "Asia/Tokyo", "minRemaining": remaining}
+
+
+BAD_WINDOWS = ("", "Sat", "Sat 24:00 8h", "Sat 22:00 2d", "Sat 22:00 169h", "Sut 22:00 8h", "Sat- 22:00 8h", "1:00 1h}")
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ("--recipe sysctl", "did you mean sysctls?"),
+        ("--recipe ../demo", "--recipe security-updates"),
+        ("--recipe sysctls --window 'Sat 22:00 8h'", "security-updates"),
+        ("--recipe sysctls --image", "only one"),
+        ("--recipe max-uptime --time-zone UTC", "no window"),
+        ("--recipe security-updates --time-zone Mars", "Europe/Berlin"),
+        *((f"--recipe security-updates --window '{each}'", "Sat 22:00 8h") for each in BAD_WINDOWS),
+        *((f"--selector '{each}'", "pool=a") for each in ("", "a=b c", "!a=b", "a=ü", "a=b,", "a: b")),
+    ],
+)
+def test_a_bad_option_prints_only_an_error_with_the_way_out(world, options, said):
+    done = world.run(f"init {options}")
+    assert (done.code, done.out) == (2, "")
+    assert said in " ".join(done.err.split())
+
+
+def test_each_recipe_has_the_protections_that_apply_to_it():
+    for recipe in recipes():
+        for each in objects_in(text_of(recipe), plural=""):
+            spec = each["spec"]
+            if each["kind"] == "MaintenancePolicy":
+                tools = {key.partition("/")[0] for key in each["metadata"]["annotations"]}
+                assert tools == {"helm.sh", "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io"}, recipe
+            for package in spec.get("packages", {}).values():
+                assert spec["health"]["maxFailedPercent"], recipe
+                assert (spec["priority"] > 100) == ("interrupt" in package), "no quick change waits for a window"
+                assert spec.get("runtimeRequired", False) == (recipe not in MAINTENANCE), recipe
+                if "host" in package:
+                    assert package["driftDetection"], recipe
+                    assert ("interrupt" in package) == (package.get("interruptPolicy") == "IfNeeded"), recipe
+
+
+@pytest.mark.slow
+def test_an_edit_of_the_sysctl_in_the_readme_reboots_no_node(tmp_path):
+    """INS-7."""
+    (example,) = blocks((ROOT / "README.md").read_text(), "yaml")
+    (tmp_path / "edit.yaml").write_text(example.replace("swappiness: 1", "swappiness: 2"))
+    done = simulate("-", "--nodes", "3", "--then", str(tmp_path / "edit.yaml"), stdin=example)
+    assert done.returncode == 0, done.stderr
+    assert " config 6 0 " in (table := " ".join(done.stdout.split()))
+    assert " interrupt 3 0 " in table
