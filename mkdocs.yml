@@ -16,7 +16,7 @@ exclude_docs: |
   *.py
 nav:
   - Home: index.md
-  - Get started: [tutorial.md, install.md, everyday.md, nodewright.md, host.md, packages.md, glossary.md]
+  - Get started: [tutorial.md, install.md, recipes.md, everyday.md, nodewright.md, host.md, packages.md, glossary.md]
   - Roll out:
       - rollouts.md
       - changes.md

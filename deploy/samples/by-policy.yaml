@@ -4,6 +4,7 @@ kind: NodeWright
 metadata:
   name: gpu-tuning
 spec:
+  priority: 400 # after the GPU driver
   deploymentPolicy: gpu-rollout
   packages:
     tuning:

@@ -92,7 +92,7 @@ def test_an_edit_of_the_sysctl_in_the_readme_reboots_no_node(tmp_path):
     """INS-7."""
     (example,) = blocks((ROOT / "README.md").read_text(), "yaml")
     (tmp_path / "edit.yaml").write_text(example.replace("swappiness: 1", "swappiness: 2"))
-    done = simulate("-", "--nodes", "3", "--then", str(tmp_path / "edit.yaml"), stdin=example)
+    done = simulate("-", "--nodes", "3", "--then", f"{tmp_path}/edit.yaml@2h", stdin=example)
     assert done.returncode == 0, done.stderr
     assert " config 6 0 " in (table := " ".join(done.stdout.split()))
     assert " interrupt 3 0 " in table
