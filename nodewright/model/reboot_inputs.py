@@ -8,7 +8,7 @@ from typing import Final, Protocol
 import msgspec
 
 from nodewright.api.selectors import LabelSelector, Requirement
-from nodewright.model.objects import ObjectMeta, WorkloadPod
+from nodewright.model.objects import Condition, ObjectMeta, WorkloadPod
 
 
 class BudgetRequirement(msgspec.Struct, frozen=True, gc=False):
@@ -46,6 +46,7 @@ class BudgetStatus(msgspec.Struct, frozen=True, rename="camel", gc=False):
     current_healthy: int = 0
     desired_healthy: int = 0
     expected_pods: int = 0
+    conditions: tuple[Condition, ...] = ()
 
 
 class DisruptionBudget(msgspec.Struct, frozen=True, gc=False):
@@ -68,6 +69,8 @@ class BudgetView:
 
     The placeholder allows no disruption.
     """
+    pods: Collection[WorkloadPod] = ()
+    """All pods that the budget covers."""
 
     @staticmethod
     def unreadable(namespace: str) -> "BudgetView":

@@ -29,7 +29,7 @@ from nodewright.migration.hold import ADOPTION
 from nodewright.migration.legacy import is_adopted, is_mirror
 from nodewright.model import replicas
 from nodewright.model.allowances import Allowance, Allowances, no_allowances
-from nodewright.model.blocking_pod import RESPONSES
+from nodewright.model.blocking_pod import RESPONSES, BlockingPod
 from nodewright.model.migration_hold import NO_MIGRATION_HOLD, MigrationHold
 from nodewright.model.objects import Node, WorkloadPod
 from nodewright.model.plan import Plan
@@ -287,12 +287,17 @@ async def _reboots(session: Session, cr: CR | None, stores: Stores, pods: Pods) 
     if cr is None or cr.spec is None:
         return ListedReboots()
     staying = staying_pods(chain(*pods.by_node.values()), cr.spec.drain_config, stores.namespace)
+    if cr.spec.drain_config.defers:  # a timeout depends on the budgets that block the drain too (DRN-4)
+        shown = (node.metadata.annotations.get(keys.drain_blocked_key(cr.name), "[]") for node in stores.nodes.values())
+        blocking = {pod.key for text in shown for pod in BlockingPod.parse_all(text) if pod.budget}
+        staying = [*staying, *(pod for pod in chain(*pods.by_node.values()) if pod.key in blocking)]
     views = []
     for namespace in sorted({pod.metadata.namespace for pod in staying}):
         raws = await listed(session, resources.DISRUPTION_BUDGET, within=namespace)
         for budget, selector in covering((msgspec.json.decode(raw, type=DisruptionBudget) for raw in raws), staying):
             covered = await listed(session, resources.POD, within=namespace, label=selector.query() or None)
-            views.append(BudgetView(budget, selector, healthy_by_node(chain(*_by_node(covered).values()))))
+            found = [*chain(*_by_node(covered).values())]
+            views.append(BudgetView(budget, selector, healthy_by_node(found), pods=found))
     return ListedReboots(views, rebooting_nodes(stores))
 
 

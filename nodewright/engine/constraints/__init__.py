@@ -49,6 +49,7 @@ CONSTRAINTS: Final[list[Constraint]] = [
     windows.hold,
     replicas.hold,
     deferred_drains.hold,
+    deferred_drains._hold_for_harm,
     busy_nodes.hold,
     lowered_budget.hold,
     hooks.hold_refused,

@@ -1,4 +1,4 @@
-"""With `onTimeout: Defer`, a node whose drain timed out serves again until it can be drained (DRN-4)."""
+"""With `onTimeout: Defer`, a node whose drain timed out serves again and is retried by a timer (DRN-4)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -6,6 +6,7 @@ from typing import Final
 from nodewright.engine.constraints.inspections import inspected_at
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.disruption import deferred
+from nodewright.engine.disruption.drain import Phase
 from nodewright.engine.disruption.gate import OPEN
 from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.facts import NodeFacts
@@ -23,14 +24,16 @@ from nodewright.words import counted, shortened
 
 _SHOWN: Final = 5
 _TERMINATION_SLACK: Final = 300.0
+_MOST_EARLY_RETRIES: Final = 2
+"""A budget may recover only because the node serves again, so only the first pauses end early."""
 
 
 def hold(situation: Situation) -> Hold | None:
-    """Return the nodes that have just timed out, and hold those whose pods would block them again."""
+    """Return the nodes that have just timed out, and hold the deferred ones until their next attempt."""
     scope, snapshot = situation.scope, situation.snapshot
     if not scope.spec.drain_config.defers or is_held(snapshot.cr):
         return None
-    held, returned, watched, deadlines, hopeful = {}, {}, set(), [], set()
+    held, returned, retried, watched, deadlines, hopeful = {}, {}, {}, set(), [], set()
     for name, node in situation.facts.items():
         drain = situation.gates.get(name, OPEN).drain
         latest = drain.deferral if drain is not None else None
@@ -38,38 +41,68 @@ def hold(situation: Situation) -> Hold | None:
         if record is None or node.outcome is not None or not deferred.may_defer(scope, node):
             continue
         watched.add(name)
-        if latest is not None:
-            pods = [each.pod for each in latest.obstacles]
-            held[name] = returned[name] = _blocked(scope, name, pods)
-        elif membership_of(node).may_continue:
+        pods = [each.pod for each in latest.obstacles] if latest else deferred.still_blocking(record, name, snapshot)
+        if not (pods or latest) and record.count <= _MOST_EARLY_RETRIES:
             continue
-        elif pods := deferred.still_blocking(record, name, snapshot):
-            held[name] = _blocked(scope, name, pods)
-        elif situation.now < deferred.paused_until(record):
-            held[name] = _paused(scope, name, record)
-            deadlines.append(deferred.paused_until(record))
+        retry_at = deferred.paused_until(record, scope.spec.drain_config.timeout_seconds or 0.0)
+        reason = _blocked(scope, name, pods, retry_at) if pods else _paused(scope, name, record)
+        if latest is not None:
+            held[name] = returned[name] = reason
+        elif situation.now < retry_at and not membership_of(node).may_continue:
+            held[name] = reason
+            deadlines.append(retry_at)
+        else:
+            retried[name] = reason
         if record.count == 1 and situation.now < (end := _gone_by(snapshot, name, pods)):
             hopeful.add(name)
             deadlines.append(end)
         elif snapshot.objects.workload_pods(name) is None or _may_need_no_drain(node):  # a new leader lists them first
             hopeful.add(name)
-    stalls = not held.keys() <= hopeful or stalled_reason(snapshot.cr) == Code.DRAIN_DEFERRED
+    conditions = [_condition("Waiting", held)] if held else []
+    if stalled_reason(snapshot.cr) == Code.DRAIN_DEFERRED and (held or retried):
+        conditions.append(_condition("Stalled", retried | held))  # through retries and closed windows, to page once
+    elif not held.keys() <= hopeful:
+        conditions.append(_condition("Stalled", held)._replace(when_idle=True))
     return Hold(
         nodes=held,
         stops_work=True,
         give_back=returned,
-        conditions=_conditions(held, stalls=stalls) if held else (),
+        conditions=tuple(conditions),
         ask_again_at=min(deadlines, default=None),
         deferrals=Deferrals(watched=frozenset(watched)),
     )
 
 
-def _blocked(scope: Scope, node: str, pods: Sequence[BlockingPod]) -> Reason:
+def _hold_for_harm(situation: Situation) -> Hold | None:
+    """Start no serving node while a timeout is not deferred, because the change seems to have caused it."""
+    for name, gate in sorted(situation.gates.items()) if situation.scope.spec.drain_config.defers else ():
+        drain = gate.drain
+        if (
+            drain is None
+            or drain.phase is not Phase.TIMED_OUT
+            or not deferred.may_defer(situation.scope, situation.facts[name])
+        ):
+            continue
+        text = f"the drain of {name} timed out and is not deferred: {drain.harm or 'its budget is being read'}"
+        release = f"that pod is ready, you apply a fix or roll back, or you run: kubectl nodewright node ignore {name}"
+        reason = Reason(
+            Code.ROLLOUT_STOPPED, text, release, command=f"kubectl nodewright explain {situation.scope.name} {name}"
+        )
+        waiting = (it for it in situation.facts.values() if it.outcome is None and not it.own_cordon)
+        return Hold(
+            nodes={it.name: reason for it in waiting if it.name not in situation.new},
+            condition=HoldCondition("Stalled", Code.DRAIN_TIMEOUT.value, f"{text}; unblocks when {release}"),
+            deferrals=Deferrals(watched=frozenset({name})),
+        )
+    return None
+
+
+def _blocked(scope: Scope, node: str, pods: Sequence[BlockingPod], retry_at: float) -> Reason:
     text = "the drain timed out and is deferred, blocked by " + "; ".join(
         f"{it.key}: {it.message}" for it in pods[:_SHOWN]
     )
     budgets = tuple(sorted({pod.budget for pod in pods if pod.budget}))
-    release = "the pods leave the node"
+    release = f"a retry from {rfc3339(retry_at)} on succeeds: the pods leave the node"
     if any(pod.reason in (FAILED, MAY_NOT_REPLACE) for pod in pods):
         release += f", or you fix the cause and run: {_retry(scope, node)}"
     elif budgets:
@@ -100,9 +133,8 @@ def _gone_by(snapshot: Snapshot, node: str, pods: Sequence[BlockingPod]) -> floa
     return seconds(max(times)) + _TERMINATION_SLACK if times and all(times) else 0.0
 
 
-def _conditions(held: Mapping[str, Reason], *, stalls: bool) -> tuple[HoldCondition, ...]:
+def _condition(type_: str, held: Mapping[str, Reason]) -> HoldCondition:
     names, code = sorted(held), Code.DRAIN_DEFERRED.value
     details = "; ".join(f"{name}: {held[name].text}" for name in names[:_SHOWN])
     message = f"{counted(len(names), 'node')} deferred; {details}; unblocks when {held[names[0]].release}"
-    waiting = HoldCondition("Waiting", code, message)
-    return (waiting, HoldCondition("Stalled", code, message, when_idle=True)) if stalls else (waiting,)
+    return HoldCondition(type_, code, message)

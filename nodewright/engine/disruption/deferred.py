@@ -1,4 +1,4 @@
-"""What a node remembers of a deferred drain, and which pods would block the next one (DRN-4)."""
+"""What a node remembers of a deferred drain, and when and how it is retried (DRN-4)."""
 
 import zlib
 from collections.abc import Iterable
@@ -49,6 +49,8 @@ def record(scope: Scope, node: Node, snapshot: Snapshot, left: Iterable[Blocking
     """Return the record of a timeout. If `left` has a pod twice, the later cause counts."""
     pods = {pod.key: pod.metadata for pod in snapshot.objects.workload_pods(node.name) or ()}
     causes = sorted({it.key: it for it in left}.values(), key=lambda it: (it.reason == TIMED_OUT, it.key))
+    # A retry leaves the other pods alone, so they are no obstacles.
+    causes = [it for it in causes if it.reason != TIMED_OUT or it.budget or pods[it.key].deletion_timestamp] or causes
     obstacles = tuple(
         Obstacle(structs.replace(it, message=shorten(it.message)), pods[it.key].uid, owner_uid(pods[it.key]))
         for it in causes[:_PODS_KEPT]
@@ -57,9 +59,17 @@ def record(scope: Scope, node: Node, snapshot: Snapshot, left: Iterable[Blocking
     return DeferredDrain(rfc3339(time), before.count + 1 if before else 1, _checksum(scope), obstacles)
 
 
-def paused_until(drain: DeferredDrain) -> float:
-    """Return the earliest time of the next attempt. A budget may recover only because the node serves again."""
-    return seconds(drain.time) + _PAUSE.after(drain.count - 1) if drain.count > 1 else 0.0
+def paused_until(drain: DeferredDrain, timeout: float = 0.0) -> float:
+    """Return the time of the next attempt. The first pause is no longer than the drain's `timeout`."""
+    return seconds(drain.time) + (_PAUSE.after(drain.count - 1) if drain.count > 1 else min(timeout, _PAUSE.first))
+
+
+def _going_first(scope: Scope, node: Node, selected: Iterable[WorkloadPod], held: Iterable[BlockingPod]) -> set[str]:
+    """Return the pods that blocked the last drain and are still in the way. A retry evicts no other until they go."""
+    if (drain := stored(scope, node)) is None:
+        return set()
+    again = {pod.key for pod in selected if any(_is_like(each, pod) for each in drain.obstacles)}
+    return again | {pod.key for pod in held}
 
 
 def still_blocking(drain: DeferredDrain, node: str, snapshot: Snapshot) -> list[BlockingPod]:

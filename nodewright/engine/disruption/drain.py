@@ -87,6 +87,8 @@ class Drain:
     """Why the node waits for a replica of the operator."""
     deferral: DeferredDrain | None = None
     """What to record on the node if the timeout defers it."""
+    harm: str = ""
+    """Why the timeout is not deferred: the change seems to have broken the workload that blocks the drain."""
 
 
 def look_at_drain(scope: Scope, node: Node, snapshot: Snapshot, now: float, reboots: bool = False) -> Drain:
@@ -218,8 +220,11 @@ def _progress(
     grace = None if config.grace_period_seconds is None else math.ceil(config.grace_period_seconds)
     evictions: list[PodEviction] = []
     allowed = _allowed_again(node, running, config, snapshot)
+    first = deferred._going_first(scope, node, selected, held)
     for pod in running:
         if pod.metadata.uid in snapshot.evicted:  # each pod is evicted once (INT-6)
+            continue
+        if first and pod.key not in first:
             continue
         answer = None if pod.key in earlier else _answer(pod, config, snapshot)
         due = max(evicted.retry_at(record, pod), now if answer is None else allowed.get(pod.key, eviction_due(answer)))

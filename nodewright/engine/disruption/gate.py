@@ -4,14 +4,16 @@ The result for one node is a `Gate`. `gate_of` is a pure function. It runs for e
 `is_lasting` says that the previous result is still valid.
 """
 
+import dataclasses
 from collections.abc import Iterable, Mapping
 
 import msgspec
 
 from nodewright.api import keys
+from nodewright.engine.disruption._harmed_workloads import blocking_budgets, harm_to
 from nodewright.engine.disruption.deferred import may_defer
 from nodewright.engine.disruption.delay import delayed
-from nodewright.engine.disruption.drain import Drain, Phase, look_at_drain
+from nodewright.engine.disruption.drain import Drain, Phase, _unseen, look_at_drain
 from nodewright.engine.disruption.reboot_budgets import reboot_ahead
 from nodewright.engine.node.cordon_needs import behind_drain
 from nodewright.engine.node.cr_scope import Scope
@@ -115,9 +117,21 @@ def _gate(scope: Scope, facts: NodeFacts, snapshot: Snapshot, now: float) -> Gat
     if not drained:
         return OPEN if stages is None else Gate(None, stages)
     drain = look_at_drain(scope, facts.node, snapshot, now, reboot_ahead(scope, facts))
-    if drain.deferral is not None and may_defer(scope, facts):
-        drain = Drain(Phase.DEFERRED, drain.start, deferral=drain.deferral)
+    if drain.blocking and may_defer(scope, facts):
+        drain = _deferring(scope, facts, drain, snapshot, now)
     return Gate(delayed(scope, facts, drain, now), stages)
+
+
+def _deferring(scope: Scope, facts: NodeFacts, drain: Drain, snapshot: Snapshot, now: float) -> Drain:
+    """Defer a drain that has timed out, unless the change itself seems to block it (DRN-4)."""
+    budgets = blocking_budgets(facts.name, drain.blocking, snapshot)  # asked early, to be listed by the timeout
+    if drain.deferral is None:
+        return drain
+    if budgets is None:
+        return dataclasses.replace(_unseen(scope, facts.node, drain.start, now), wake_at=now + 5)
+    if harm := harm_to(scope, budgets, snapshot):
+        return dataclasses.replace(drain, deferral=None, harm=harm)
+    return Drain(Phase.DEFERRED, drain.start, deferral=drain.deferral)
 
 
 def _other_jobs(scope: Scope, facts: NodeFacts, jobs: Iterable[Job], snapshot: Snapshot) -> Reason | None:

@@ -116,7 +116,7 @@ class BudgetWatches:
                 return None
             if selection not in self._healthy:
                 self._healthy[selection] = healthy_by_node(covered.values())
-            views.append(BudgetView(budget, selector, self._healthy[selection]))
+            views.append(BudgetView(budget, selector, self._healthy[selection], pods=covered.values()))
         return views
 
     def _watch_budgets(self, namespace: str) -> Informer[Any]:
@@ -149,8 +149,8 @@ class BudgetWatches:
 
 
 def _demand(watches: InformerSet[Any], demand: dict[str, frozenset[str]], node: str, keys: frozenset[str]) -> None:
-    if demand.get(node) != keys:
-        demand[node] = keys
+    if not keys <= (known := demand.get(node, frozenset())):  # a drain asks about several sets of pods
+        demand[node] = known | keys
         watches.want(frozenset().union(*demand.values()))
 
 
