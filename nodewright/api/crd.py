@@ -151,7 +151,7 @@ def _legacy(crd: dict[str, Any], *, kind: str, plural: str) -> dict[str, Any]:
     properties = root["properties"]
     root["properties"] = {**properties, **{name: _lenient(properties[name]) for name in ("spec", "status")}}
     root["properties"]["metadata"] = _metadata(_NAME)
-    for name in ("revision", "stallCause"):
+    for name in ("revision", "stallCause", "readyGeneration"):
         root["properties"]["status"].get("properties", {}).pop(name, None)
     for name in _NOT_IN_LEGACY_SPEC:
         root["properties"]["spec"]["properties"].pop(name, None)

@@ -158,6 +158,9 @@ class NodeWrightStatus(Model):
     stall_cause: str = Field(
         default="", description="While Stalled: BudgetUsedUp if failed nodes use the whole budget, or else its reason."
     )
+    ready_generation: int = Field(
+        default=0, description="With only recurring work: the generation, once it has been Ready on at least one node."
+    )
 
 
 def parse_status(raw: bytes | str | Mapping[str, Any] | msgspec.Raw | None) -> NodeWrightStatus:

@@ -12,6 +12,7 @@ from typing import Final
 from nodewright.engine.constraints import (
     _common_faults,
     _nodes_down,
+    _shared_nodes,
     busy_nodes,
     canaries,
     deferred_drains,
@@ -40,6 +41,8 @@ CONSTRAINTS: Final[list[Constraint]] = [
     other_jobs.hold,
     migration.hold,
     predecessors.hold,
+    _shared_nodes.hold_stages,
+    _shared_nodes.hold_starts,
     resetting.hold,
     health.hold,
     _nodes_down.hold,

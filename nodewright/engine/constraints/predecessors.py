@@ -9,7 +9,9 @@ from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.disruption.disruptive import has_begun_disruption, undoes
+from nodewright.engine.node._recurring import is_in_a_round
 from nodewright.engine.rollout.predecessors import is_held
+from nodewright.model._routine import has_rounds
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import stalled_reason
 from nodewright.model.stalls import RULES
@@ -40,6 +42,11 @@ def hold(situation: Situation) -> Hold | None:
         is_free = node.complete or node.awaits_health or node.may_be_new or undoes(situation.scope, node)
         if not is_free and not (name in held and held[name].nodewright) and (reason := turn.behind_rollback(node.node)):
             held[name] = reason
+    for name in list(held) if barrier is None and has_rounds(situation.scope.spec) else ():
+        if is_in_a_round(situation.scope, facts[name]):
+            del held[name]
+            if (reason := turn._holding_a_round(facts[name])) is not None:
+                held[name] = reason
     give_back = {}
     cordoned = [node for name in held if (node := facts[name]).own_cordon and node.node.spec.unschedulable]
     for node in cordoned:

@@ -10,6 +10,7 @@ from nodewright.api import keys
 from nodewright.engine.cache.limit import portion
 from nodewright.engine.cache.store import EngineCache
 from nodewright.engine.constraints.other_controllers import STALLS_AFTER
+from nodewright.engine.deletion._handover import Handover
 from nodewright.engine.deletion.blockers import draft, find_causes, held_nodes, tell_blocked, without_spec
 from nodewright.engine.deletion.cleanup import cleanup_of
 from nodewright.engine.deletion.uninstalls import Cleaning, plan_uninstalls
@@ -69,6 +70,7 @@ def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired, now: 
     """Find the nodes that have packages to uninstall, and plan the cleanup of the other nodes."""
     cr, found = snapshot.cr, _Found()
     neighbours, cordon = Neighbours.of(snapshot.maintenance), keys.cordon_key(cr.name)
+    handover = Handover(snapshot)
     for node in snapshot.nodes:
         jobs = snapshot.objects.jobs_on(cr.name, keys.label_value(node.metadata.name))
         each = cache.cleanups.get(cr, jobs, node, cleanup_of)
@@ -81,6 +83,9 @@ def _look(snapshot: Snapshot, cache: EngineCache, taints: RuntimeRequired, now: 
                 for job in each.unfinished
                 if job.metadata.deletion_timestamp is not None
             ]
+        if each.pending and not each.unfinished and (skip := handover.on(node)) is not None:
+            found.nodes.append(skip)
+            continue
         if each.pending:
             found.pending.append(each.node)
             continue

@@ -259,6 +259,18 @@ class Turn:
         shown = [each for each in conditions if isinstance(each, Mapping)] if isinstance(conditions, list) else []
         return any(each.get("status") == "True" and str(each.get("reason")) in YIELDING for each in shown)
 
+    def _holding_a_round(self, node: NodeFacts) -> Reason | None:
+        """Return why recurring work waits on the node. An idle predecessor does not hold it (DAY-3)."""
+        for cr, spec in self._predecessors:
+            is_cordoned = keys.cordon_key(cr.name) in node.node.metadata.annotations and node.node.spec.unschedulable
+            is_strict = is_paused(cr) or spec.sequencing is Sequencing.ALL
+            is_unfinished_here = self._is_pending(cr, spec, node.node) or (
+                is_strict and is_rolled_back(cr) and _covers(cr, spec, node.node)
+            )
+            if is_unfinished_here and (is_strict or is_cordoned or _works_on(cr, node.node)):
+                return _reason_on(cr, node)
+        return None
+
     def _is_pending(self, cr: CR, spec: NodeWrightSpec, node: Node) -> bool:
         return _covers(cr, spec, node) and not _past(cr, spec, node, self._complete, self._snapshot.objects.jobs_on)
 

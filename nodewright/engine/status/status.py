@@ -20,6 +20,7 @@ from nodewright.engine.status.conditions import (
 )
 from nodewright.engine.status.cr_conditions import wanted_conditions
 from nodewright.engine.status.pass_result import CompartmentResult, PassResult
+from nodewright.model._routine import only_recurs
 from nodewright.model.outcome import Mode, NodeOutcome
 from nodewright.model.pick import Pick, is_unfinished
 from nodewright.model.plan import MAX_BYTES
@@ -159,7 +160,14 @@ def _fields(result: PassResult) -> dict[str, Any]:
         "revision": result.revision,
         "packageList": result.package_list,
         "configUpdates": _config_updates(result),
+        **({"readyGeneration": result.cr.meta.generation} if _has_been_ready(result) else {}),
     }
+
+
+def _has_been_ready(result: PassResult) -> bool:
+    is_ready = result.cr_status is Status.COMPLETE and bool(result.outcomes)
+    was_ready = result.cr.published.get("readyGeneration") == result.cr.meta.generation
+    return (is_ready or was_ready) and only_recurs(result.scope.spec)
 
 
 def _picks(result: PassResult, outcomes: Iterable[tuple[str, NodeOutcome]]) -> dict[str, Pick]:

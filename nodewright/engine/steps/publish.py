@@ -1,12 +1,13 @@
 """Step 5: collect what the reconcile publishes as status, conditions and events."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 from operator import attrgetter
 
 from nodewright.api.status import Status
 from nodewright.engine.constraints.interface import Holds
 from nodewright.engine.disruption.gate import protected_nodes
+from nodewright.engine.node._recurring import has_joined
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.stage_warnings import StageWarning
 from nodewright.engine.rollout.batch_size import BatchState
@@ -39,6 +40,17 @@ def _all_complete(facts: Mapping[str, NodeFacts]) -> bool:
     return [value.outcome for value in facts.values()].count(Outcome.COMPLETE) == len(facts)
 
 
+def _statuses(context: Context, facts: Mapping[str, NodeFacts], outcomes: NodeOutcomes) -> Collection[Status]:
+    """Return the statuses that decide the NodeWright's. A node that joins recurring work is only due (DAY-3)."""
+    cr = context.cr
+    if cr.published.get("readyGeneration") != cr.meta.generation or context.scope.deleting:
+        return +outcomes.statuses
+    left = ((facts[name], each.status) for name, each in outcomes.items() if each.status is not Status.COMPLETE)
+    return {
+        status for node, status in left if status in (Status.ERRORING, Status.UNKNOWN) or not has_joined(cr.name, node)
+    }
+
+
 def pass_result(
     context: Context,
     nodes: Nodes,
@@ -53,7 +65,7 @@ def pass_result(
     scope, facts, before, obstacle = context.scope, nodes.facts, decided.before, decided.obstacle
     invalid = bool(scope.obstacles.invalid) and not facts
     overall = cr_status(
-        +outcomes.statuses,
+        _statuses(context, facts, outcomes),
         mode=context.mode,
         barrier=holds.stopped,
         policy_missing=obstacle is not None,

@@ -19,6 +19,7 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.never_served import has_just_joined
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import stalls_at
+from nodewright.engine.rollout._rivals import rival_statuses
 from nodewright.engine.rollout.decision import Decision
 from nodewright.engine.writes.change_labels import label_changes
 from nodewright.engine.writes.confirmations import confirmation_creates, confirmation_deletes
@@ -222,6 +223,8 @@ def _patch(
         annotations[own.pick] = None
     if node.annotations.get(own.status) != status.value:
         annotations[own.status] = status.value
+        if status is Status.IN_PROGRESS:
+            annotations |= rival_statuses(context.snapshot, facts.node)
     if node.labels.get(own.status) != status.value:
         labels[own.status] = status.value
     unschedulable = None

@@ -127,7 +127,7 @@ def test_the_status_has_every_field_that_others_read() -> None:
     assert set(schema_of(CRDS[0], "status")["properties"]) == {
         "observedGeneration", "status", "nodeStatus", "nodeState", "conditions", "nodeBootIds", "nodePriority",
         "nodeOrder", "nodeOrderOffset", "rollout", "configUpdates", "compartmentStatuses", "nodesInProgress",
-        "completeNodes", "packageList", "revision", "stallCause",
+        "completeNodes", "packageList", "revision", "stallCause", "readyGeneration",
     }  # fmt: skip
     assert set(schema_of(CRDS[0], "status.compartmentStatuses.*.batchState")["properties"]) == {
         "currentBatch", "evaluated", "consecutiveFailures", "completedNodes", "failedNodes", "shouldStop",

@@ -1,0 +1,84 @@
+"""Keeps work that does not follow the order of priorities from sharing a node: uninstalls (CHG-12) and rounds (DAY-3).
+
+Two NodeWrights cannot both start on a node, because each one's patch tests the other's status (`rivals_of`).
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from nodewright.engine.constraints.interface import Hold, Situation
+from nodewright.engine.constraints.windows import urgent_until
+from nodewright.engine.disruption.disruptive import is_disruptive
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.rollout._rivals import rivals_of
+from nodewright.engine.rollout.predecessors import (
+    _reason_on,
+    _works_on,
+    has_to_uninstall,
+    is_deleting,
+    is_disabled,
+    sort_key,
+)
+from nodewright.model.change import Change
+from nodewright.model.health import health_of
+from nodewright.model.pick import pick_of
+from nodewright.model.reason import Code, Reason
+from nodewright.model.snapshot import CR
+
+_POLL_SECONDS: Final = 5.0
+"""The end of another NodeWright's stages does not always trigger a reconcile."""
+
+
+def hold_stages(situation: Situation) -> Hold | None:
+    """Start no stage beside a running stage of another NodeWright, if either of the two is being deleted."""
+    rivals = [cr for cr in rivals_of(situation.snapshot) if situation.scope.deleting or is_deleting(cr)]
+    held = {}
+    for cr in rivals:
+        for node in _unfinished(situation):
+            jobs = situation.snapshot.objects.jobs_on(cr.name, node.label)
+            if any(not (job.finished or job.spec.suspend) for job in jobs):
+                held[node.name] = _working(cr, node)
+    return Hold(nodes=held, stops_work=True, ask_again_at=situation.now + _POLL_SECONDS) if held else None
+
+
+def hold_starts(situation: Situation) -> Hold | None:
+    """Select no node on which such work is in progress, and let a pending uninstall go before a first install."""
+    held = {}
+    is_urgent = urgent_until(situation.snapshot.cr, situation.now) is not None
+    for cr in rivals_of(situation.snapshot):
+        for node in _unfinished(situation):
+            if _is_in_the_way(situation, cr, node):
+                held[node.name] = _working(cr, node)
+            elif not (node.begun or is_urgent) and _will_uninstall(cr, node):
+                held[node.name] = _reason_on(cr, node)
+    polls = any(each.nodewright for each in held.values())
+    return Hold(nodes=held, ask_again_at=situation.now + _POLL_SECONDS if polls else None) if held else None
+
+
+def _unfinished(situation: Situation) -> Iterator[NodeFacts]:
+    return (node for node in situation.facts.values() if not (node.complete or node.awaits_health))
+
+
+def _is_in_the_way(situation: Situation, cr: CR, node: NodeFacts) -> bool:
+    if not _works_on(cr, node.node):
+        return False
+    if situation.scope.deleting or is_deleting(cr):
+        return not ((health := health_of(cr.name, node.node)) and health.is_checked)
+    # A second reboot must not come between the install of a kernel and its checks.
+    is_changing = node.node.spec.unschedulable and Change.of(pick_of(cr.name, node.node)).disrupted
+    return is_changing and sort_key(cr) > sort_key(situation.snapshot.cr) and is_disruptive(situation.scope, node)
+
+
+def _will_uninstall(cr: CR, node: NodeFacts) -> bool:
+    return (
+        is_deleting(cr)
+        and not is_disabled(cr)
+        and cr.spec is not None
+        and has_to_uninstall(cr.name, cr.spec, node.node)
+    )
+
+
+def _working(cr: CR, node: NodeFacts) -> Reason:
+    text = f"waiting for NodeWright {cr.name}{' (being deleted)' * is_deleting(cr)}, which is working on {node.name}"
+    command = f"kubectl nodewright explain {cr.name} {node.name}"
+    return Reason(Code.PREDECESSOR, text, "that work ends", command=command, nodewright=cr.name, predecessor=cr.name)
