@@ -83,6 +83,8 @@ class Finding(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The recent repairs, as item and time."""
     due: Number = 0
     """Since when recurring work has waited for its repair, or 0 (DAY-3)."""
+    unknown_since: Number = 0
+    """The time of the first of the latest results, if all of these are `unknown` (DAY-6)."""
 
     @property
     def changes(self) -> tuple[Change, ...]:

@@ -72,7 +72,7 @@ def check_nodes(context: Context, facts: Mapping[str, NodeFacts]) -> Checked:
     if health is None or context.scope.deleting:
         return Checked(facts)
     facts = with_earlier_health(context, facts)
-    checked, changed, as_before = Checked(facts, outages=Outages(context, health, facts)), {}, []
+    checked, changed, as_before = Checked(facts, outages=Outages(context, health, facts)), dict[str, NodeFacts](), []
     for name, node in facts.items():
         if (before := node.health) is None:
             continue

@@ -111,6 +111,8 @@ class InspectionIndex:
     ) -> Iterator[set[str]]:
         if facts.inspected is not None and facts.inspected.undecided:
             yield self.undecided
+            if any(facts.inspected.findings[name].unknown_since for name in facts.inspected.undecided):
+                yield self.unknown
         if any(drifted_items(facts)):
             yield self.drifted
             is_served = facts.at_rest is not None or facts.outcome is None

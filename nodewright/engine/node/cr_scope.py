@@ -9,6 +9,7 @@ from nodewright.api.shape import Fault
 from nodewright.api.tolerations import EQUAL, Toleration
 from nodewright.engine.node.obstacles import Obstacles, obstacles
 from nodewright.engine.node.package_order import package_order
+from nodewright.model._routine import installs_updates
 from nodewright.model.neighbours import NO_NEIGHBOURS, Neighbours
 from nodewright.model.node_state import NodeState
 from nodewright.model.objects import Taint
@@ -97,7 +98,7 @@ class Scope:
     labels: Mapping[str, str]  # package label of Jobs (CON-14) → package name, for the versions of the spec
     uninstalls: frozenset[str] = frozenset()  # packages to uninstall wherever they are installed (CHG-7, CHG-11)
     deleting: bool = False
-    inspects: bool = False  # a package has `driftDetection` or `IfNeeded` (INS)
+    inspects: bool = False  # a package has `driftDetection`, `IfNeeded` or `osUpdates` (INS)
     rollback: Rollback | None = None
     neighbours: Neighbours = NO_NEIGHBOURS
     withdrawn: Withdrawn = field(default_factory=dict)
@@ -127,7 +128,8 @@ class Scope:
             neighbours=neighbours,
             withdrawn={} if deleting else cr.withdrawn,
             rollback=None if deleting else cr.rollback,
-            inspects=not deleting and any(p.drift_detection or p.interrupts_if_needed for p in spec.packages.values()),
+            inspects=not deleting
+            and any(p.drift_detection or p.interrupts_if_needed or installs_updates(p) for p in spec.packages.values()),
         )
 
     @property

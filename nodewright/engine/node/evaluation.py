@@ -11,6 +11,7 @@ import msgspec
 
 from nodewright.api import keys
 from nodewright.api.nodewright import InterruptType
+from nodewright.engine.node._postponed import is_postponed, with_outages
 from nodewright.engine.node.config_changes import ConfigTarget, is_of_unknown_config
 from nodewright.engine.node.confirmations import confirmations_of, follow_confirmations
 from nodewright.engine.node.cordon_needs import (
@@ -95,7 +96,10 @@ def evaluate(
     request = change.reboot
     views = follow_reboots(scope.settings, node, before, views, overdue=request is not None and request.overdue)
     seen = with_seen_reboots(node, before, views) if scope.settings.reboot_confirm_timeout else Recorded(before, ())
-    state, views, reverts = follow_confirmations(scope, node, seen.entries, views)
+    state = with_outages(scope, node, own_pick, seen.entries, views)
+    if postponed := is_unfinished(own_pick) and is_postponed(own_pick, state):
+        own_pick = own_pick and msgspec.structs.replace(own_pick, changed=False, disrupted=False, returned=True)
+    state, views, reverts = follow_confirmations(scope, node, state, views)
     if change.missed_reboot:
         state = with_missed_reboot(state, node, own_pick, health_of(scope.name, node), kept=scope.spec.packages)
     at_work = [view for view in views.own if not view.job.finished]
@@ -123,7 +127,9 @@ def evaluate(
     last_status = annotations.get(scope.keys.status, "")
     begun = bool(entries) or bool(views.own) or own_cordon or malformed is not None or awaits_reboot
     health = follow_packages(scope, node, own_pick, done=complete, begun=begun)
-    is_open = is_unfinished(own_pick)
+    if postponed and health is not None:
+        health = msgspec.structs.replace(health, packages=())
+    is_open = is_unfinished(own_pick) and not postponed
     unproven = is_unproven(own_pick, health, half_done=is_open and bool(half_done(scope, before.values())))
     bar, hold = barred(scope, node, unproven=unproven, failed=failed), hold_on(scope.neighbours, node)
     blocked = bool(untolerated) or bar is not None

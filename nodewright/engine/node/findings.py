@@ -14,6 +14,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.if_needed import is_undecided, is_unstarted
 from nodewright.engine.node.progress import PackageFacts, Progress
 from nodewright.model import inspection
+from nodewright.model._routine import installs_updates
 from nodewright.model.inspection import REBOOT_ITEM, Finding, Findings
 from nodewright.model.node_state import Entry
 from nodewright.model.objects import Node
@@ -42,7 +43,11 @@ def read_findings(
         name, entry, package = each.name, each.entry, scope.spec.packages[each.name]
         if entry is None or entry.stage.is_uninstall or name in scope.uninstalls or scope.obstacles.of(name):
             continue
-        if is_undecided(entry, package) or _is_disruptive_repair(entry):
+        if (
+            is_undecided(entry, package)
+            or _is_disruptive_repair(entry)
+            or (installs_updates(package) and is_unstarted(entry))
+        ):
             undecided.append(name)
         elif package.drift_detection is None:
             continue
@@ -77,6 +82,8 @@ def _during_stages(finding: Finding, entry: Entry, package: Package) -> Finding:
         finding = replace(finding, verify=(), failed=(), repairs=())
     if package.reboots_when_required and entry.stage in (Stage.INTERRUPT, Stage.POST_INTERRUPT):
         finding = replace(finding, verify=tuple(sorted({*finding.verify, REBOOT_ITEM})))
+    if installs_updates(package):  # the next inspection follows immediately, and counts the withheld fixes
+        finding = replace(finding, verify=tuple(sorted({*finding.verify, "osUpdates[]"})))
     return replace(finding, report=None, due=0)
 
 

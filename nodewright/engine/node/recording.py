@@ -5,15 +5,19 @@ A Job never creates an entry (JOB-4) or changes a complete entry (JOB-5).
 """
 
 from collections.abc import Iterable
+from typing import Final
 
 import msgspec
 
 from nodewright.api import keys
 from nodewright.api.versions import VersionChange, compare_versions
-from nodewright.engine.node.evidence import Verdict
+from nodewright.engine.node.evidence import Verdict, has_begun
 from nodewright.engine.node.job_views import JobView, Reboot
 from nodewright.model.node_state import Entry, NodeState, Stage, State
 from nodewright.workloads.claims import package_label
+
+_OUTAGE: Final = 69
+"""The exit code of such a stage, as in `agent.report`."""
 
 
 class Ended(msgspec.Struct, frozen=True):
@@ -130,7 +134,7 @@ def _adopted(entry: Entry, view: JobView) -> Entry:
         return entry
     if view.job.finished or view.job.condition("FailureTarget") is not None or view.terminating or not view.matches:
         return entry
-    if entry.stage is Stage.CONFIG and entry.config_keys:
+    if entry.stage is Stage.CONFIG and (entry.config_keys or (entry.rerun_id and _met_outage(view))):
         return entry
     return msgspec.structs.replace(entry, run=view.claim.run)
 
@@ -198,3 +202,14 @@ def settle_versions(entries: NodeState, done: Entry) -> dict[str, Entry]:
 
 def _older(version: str, than: str) -> bool:
     return compare_versions(have=version, want=than) is VersionChange.INCREASE
+
+
+def _met_outage(view: JobView) -> bool:
+    """Whether every attempt ended before its first change, because a package source was down (DAY-6)."""
+    if view.claim.stage is not Stage.CONFIG or not view.evidence.failing:
+        return False
+    attempts = [pod.status.init_container_statuses for pod in view.pods if has_begun(pod)]
+    return bool(attempts) and all(
+        any(each.state.terminated and each.state.terminated.exit_code == _OUTAGE for each in statuses)
+        for statuses in attempts
+    )

@@ -12,7 +12,7 @@ from nodewright.engine.inspections.index import watched
 from nodewright.engine.inspections.jobs import is_being_changed, job_name, read_job, request_of
 from nodewright.engine.node.auxiliary_jobs import own_jobs
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.node.repairs import is_reachable
+from nodewright.engine.node.repairs import is_reachable, is_settled
 from nodewright.engine.rollout.cohorts import PREFERENCE
 from nodewright.engine.rollout.decision import Role
 from nodewright.engine.rollout.decisions import Decided
@@ -30,6 +30,7 @@ from nodewright.model.snapshot import ALREADY_EXISTS
 from nodewright.model.texts import shorten
 from nodewright.model.write_key import job_key
 
+_DAY: Final = 86400
 _ONLY_IF_DISRUPTIVE: Final = frozenset({
     Code.OUTSIDE_WINDOW, Code.NODES_BUSY, Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE,
     Code.DRAIN_DEFERRED,
@@ -121,6 +122,24 @@ class _Inspecting(Lifecycle):
         reserve = RESERVED * any(each.interrupts_if_needed for each in packages)
         for node in sorted(self._nodes(index.candidates(now, request)), key=_oldest_first):
             yield node, index.due(node, now, request), reserve
+        yield from ((node, names, reserve) for node, names in self._stale_in_a_window())
+
+    def _stale_in_a_window(self) -> Iterator[tuple[NodeFacts, list[str]]]:
+        """Yield the nodes whose window is open, with the recurring packages whose result is over a day old (DAY-3)."""
+        now, packages = self.context.now, self.context.scope.spec.packages
+        rare = (name for name, interval in self.cache.inspections.intervals.items() if interval > _DAY)
+        names = {name for name in rare if (host := packages[name].host) and host.has_recurring_work}
+        timed = (each for each in self.context.snapshot.maintenance if names and each.calendar.windows)
+        policies = [each for each in timed if each.calendar.is_open(now)]
+        for node in self.facts.values() if policies else ():
+            stale = [name for name, finding in watched(node) if name in names and finding.time < now - _DAY]
+            if (
+                stale
+                and is_settled(node)
+                and is_reachable(node)
+                and any(each.selects(node.node.metadata.labels) for each in policies)
+            ):
+                yield node, stale
 
     def _nodes(self, names: set[str]) -> Iterator[NodeFacts]:
         return (self.facts[name] for name in names if name in self.facts)

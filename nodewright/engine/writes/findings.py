@@ -45,6 +45,8 @@ def record_reports(context: Context, facts: NodeFacts, reports: Mapping[str, Rep
         after = replace(
             before, report=reports[name], time=now, boot=boot_of(facts.node), request=request_of(context.cr)
         )
+        is_unknown = reports[name].result is Result.UNKNOWN
+        after = replace(after, unknown_since=(before.unknown_since or now) if is_unknown else 0)
         if drift is not None and name in inspected.watched:
             after = with_report(after, reports[name], now, drift.seconds, context.scope.spec.packages[name].recurs)
             notes += _drift_notes(name, before, after)

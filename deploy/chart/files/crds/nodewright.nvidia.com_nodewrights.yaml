@@ -1442,5 +1442,8 @@ spec:
               stallCause:
                 description: 'While Stalled: BudgetUsedUp if failed nodes use the whole budget, or else its reason.'
                 type: string
+              readyGeneration:
+                description: 'With only recurring work: the generation, once it has been Ready on at least one node.'
+                type: integer
             default:
               observedGeneration: -1
