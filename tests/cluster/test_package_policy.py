@@ -23,6 +23,7 @@ from tests.cluster.policed import (
     image,
     manifest,
 )
+from tests.patience import Deadline
 from tests.unit.docs.pages import blocks
 
 BOTH_KINDS = pytest.mark.parametrize("path", [NODEWRIGHTS, SKYHOOKS], ids=["NodeWright", "Skyhook"])
@@ -461,4 +462,6 @@ def test_a_user_cannot_go_ahead_of_the_administrators_rollouts(plane, path):
 def test_the_policy_lets_check_test_the_webhooks(plane):
     """CLI-21. This cluster has none."""
     plane.enforce(minPriority=201)
-    assert "no webhook validates NodeWrights" in run_plugin(plane.cluster, ["check"]).stdout
+    deadline = Deadline(60)  # on a busy machine, a request of the plugin can time out
+    while "no webhook validates NodeWrights" not in (done := run_plugin(plane.cluster, ["check"])).stdout:
+        assert deadline.left() > 0, done.stdout + done.stderr

@@ -16,10 +16,12 @@ async def test_a_package_that_fails_after_its_reboot_stops_at_the_first_node(s):
     first, second = await s.nodes(2)
     s.rules("version=1.0.0,stage=post-interrupt:fail=1")
     await s.apply(kernel(), interruptionBudget=ONE)
+    await s.until_node(first, "erroring", within=150)  # a reboot, and then every attempt with its backoff
     await s.until_condition("Stalled")
     assert (s.node_status(first), s.node_status(second), s.jobs(node=second)) == ("erroring", "waiting", [])
     await s.edit(packages=kernel("1.0.1"))
-    await s.until_status("complete")
+    await s.until_node(first, "complete", within=60)
+    await s.until_status("complete", within=60)
     assert (s.ran("upgrade", node=first), s.ran("upgrade", node=second)) == (1, 0)
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 from nodewright.api import keys
 from tests.cluster.otlp import Receiver, Span, receiver
 from tests.cluster.scenario import Scenario, package, scenario
+from tests.patience import eventually
 
 CLIENT: Final = 3
 """SPAN_KIND_CLIENT."""
@@ -37,10 +38,24 @@ async def test_a_rollout_is_seen_by_a_collector(s: Scenario) -> None:
             await s.until(lambda: all(job.key("state-recorded") for job in s.jobs()), "the end of each stage is told")
             given = list(s.jobs())
             assert len(given) == 4, "two nodes, two stages"
+            await asyncio.to_thread(eventually, lambda: has_all_spans(received, s.name, given))
         finally:
-            await asyncio.to_thread(s.stage.stop_operator)  # what is left is exported
+            await asyncio.to_thread(s.stage.stop_operator)
             await asyncio.to_thread(s.stage.start_operator)
-    passes = [span for span in received.named(PASS) if span.attributes.get("nodewright.name") == s.name]
+    check_spans(received, s.name, given)
+
+
+def has_all_spans(received: Receiver, name: str, given: list[Any]) -> bool:
+    """An operator that stops exports for only three seconds, so the spans must have arrived before."""
+    try:
+        check_spans(received, name, given)
+    except AssertionError:
+        return False
+    return True
+
+
+def check_spans(received: Receiver, name: str, given: list[Any]) -> None:
+    passes = [span for span in received.named(PASS) if span.attributes.get("nodewright.name") == name]
     assert passes
     check_passes(passes)
     check_children(received, passes)
