@@ -5,6 +5,9 @@ import dataclasses
 import pytest
 
 from nodewright.api import keys
+from nodewright.engine.disruption.reboot_budgets import reboot_is_in_progress
+from nodewright.model.pick import pick_of
+from tests.unit.engine.cluster import CR_NAME
 from tests.unit.engine.world import SETTINGS, World, package
 
 REBOOT = "n1:kernel-1.0.0:interrupt"
@@ -56,6 +59,24 @@ def test_nothing_goes_on_until_the_node_is_ready_under_a_new_boot_id():
     world.boot("n1", "new")
     world.run()
     assert (world.status("n1"), world.job(REBOOT).marked, warnings(world)) == ("complete", True, [])
+
+
+@pytest.mark.parametrize("ready", ["False", "Unknown"])
+@pytest.mark.parametrize("job", ["kept", "deleted"])
+def test_a_new_boot_id_completes_no_reboot_until_the_node_is_ready(job, ready):
+    """SAF-5, UNA-6."""
+    world = shutting_down()
+    reboot = world.job(REBOOT)
+    world.boot("n1", "new", ready=ready)
+    if job == "deleted":
+        world.jobs.clear()
+        world.pods.clear()
+    later(world, 10)
+    assert world.stages("n1") == {"kernel|1.0.0": "interrupt/in_progress"}
+    assert (
+        pick_of(CR_NAME, world.nodes["n1"]).reboot is not None,
+        reboot_is_in_progress(world.nodes["n1"], reboot),
+    ) == (True, True)
 
 
 @pytest.mark.parametrize("edit", [{"image": "ghcr.io/x/other"}, {"env": [{"name": "LEVEL", "value": "2"}]}])
