@@ -51,7 +51,10 @@ groups:
             {{ $value }}
           runbook: docs/alerts.md#nodewrightnodesreverted
       - alert: NodeWrightDrainBlocked
-        expr: max by (nodewright_name) (nodewright_condition{type="DrainBlocked"}) == 1
+        # A deferred node has already stalled the rollout, so its retries do not alert again.
+        expr: >-
+          max by (nodewright_name) (nodewright_condition{type="DrainBlocked"}) == 1
+          unless max by (nodewright_name) (nodewright_stalled{reason="DrainDeferred"}) == 1
         for: 30m
         labels:
           severity: warning
@@ -96,12 +99,47 @@ groups:
           summary: "Drift detection of {{ $labels.nodewright_name }} reports {{ $labels.result }} on {{ $value }} nodes"
           runbook: docs/alerts.md#nodewrightdrifted
       - alert: NodeWrightRecurringWorkOverdue
-        expr: max by (nodewright_name) (max_over_time(nodewright_recurring_wait_seconds[10m])) > 8 * 24 * 3600
+        # Work may wait longer for a monthly window.
+        expr: >-
+          max by (nodewright_name) (max_over_time(nodewright_recurring_wait_seconds[10m])) > 8 * 24 * 3600
+          unless max by (nodewright_name) (max_over_time(nodewright_recurring_overdue_node_count[10m])) == 0
         labels:
           severity: warning
         annotations:
           summary: "A node has waited over 8 days for an update or a reboot of {{ $labels.nodewright_name }}"
           runbook: docs/alerts.md#nodewrightrecurringworkoverdue
+      - alert: NodeWrightPausedTooLong
+        expr: max by (nodewright_name) (max_over_time(nodewright_paused[10m])) > 0
+        for: 24h
+        labels:
+          severity: warning
+        annotations:
+          summary: "NodeWright {{ $labels.nodewright_name }} has been paused for 24 hours"
+          runbook: docs/alerts.md#nodewrightpausedtoolong
+      - alert: NodeWrightApprovalPending
+        expr: max by (nodewright_name) (max_over_time(nodewright_approval_required[10m])) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "NodeWright {{ $labels.nodewright_name }} has waited an hour for approval"
+          runbook: docs/alerts.md#nodewrightapprovalpending
+      - alert: NodeWrightInspectionsOverdue
+        expr: max by (nodewright_name) (max_over_time(nodewright_inspection_overdue_node_count[10m])) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "NodeWright {{ $labels.nodewright_name }} has not inspected some nodes for two intervals"
+          runbook: docs/alerts.md#nodewrightinspectionsoverdue
+      - alert: NodeWrightFixesWithheld
+        expr: max by (nodewright_name) (max_over_time(nodewright_withheld_node_count[10m])) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Nodes of NodeWright {{ $labels.nodewright_name }} have OS fixes that cannot be installed"
+          runbook: docs/alerts.md#nodewrightfixeswithheld
       - alert: NodeWrightMaintenanceNoRoom
         # A long rollout also uses the whole budget, so a policy with a node in progress is excluded.
         expr: >-

@@ -21,6 +21,8 @@ DAY: Final = 86400
 WEEK: Final = 7 * DAY
 HORIZON: Final = 366 * DAY
 """How far ahead to search for the next time at which work is allowed (WIN-8)."""
+_CYCLE_DAYS: Final = 28 * 366
+"""In 28 years, a month of every length begins on every day of the week."""
 _END_OF_TIME: Final = datetime(9990, 1, 1, tzinfo=UTC).timestamp()
 """A freeze that ends after this time counts as endless, because `datetime` stops at the year 9999."""
 
@@ -44,6 +46,15 @@ class _Weekly(NamedTuple):
     weekday: int
     minute: int
     length: float
+    weeks: tuple[int, ...] = ()
+
+    def dates(self, first: date, days: int) -> Iterator[date]:
+        """Yield the dates on which the window opens, among so many days."""
+        for offset in range((self.weekday - first.weekday()) % 7, days, 7):
+            day = first + timedelta(days=offset)
+            is_last = (day + timedelta(days=7)).month != day.month
+            if not self.weeks or (day.day + 6) // 7 in self.weeks or (is_last and -1 in self.weeks):
+                yield day
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,8 +178,10 @@ def closed_spans(calendars: Collection[Calendar], start: float, end: float) -> l
 
 def longest_window(windows: Iterable[Window]) -> float:
     """Return the length in seconds of the longest valid window, capped at a week. Adjacent windows count as one."""
-    starts = [(each.weekday * DAY + each.minute * 60, each.length) for each in _weekly(windows)]
-    spans = merged(Span(week + start, week + start + length) for week in (0, WEEK) for start, length in starts)
+    weekly = set(_weekly(windows))
+    days = _CYCLE_DAYS if any(each.weeks for each in weekly) else 14
+    starts = ((day.toordinal() * DAY + it.minute * 60, it.length) for it in weekly for day in it.dates(date.min, days))
+    spans = merged(Span(start, start + length) for start, length in starts)
     return min(max((each.end - each.start for each in spans), default=0), WEEK)
 
 
@@ -195,7 +208,7 @@ def merged(spans: Iterable[Span]) -> list[Span]:
 
 def _weekly(windows: Iterable[Window]) -> tuple[_Weekly, ...]:
     return tuple(
-        _Weekly(weekday, int(each.start[:2]) * 60 + int(each.start[3:]), duration_seconds(each.duration))
+        _Weekly(weekday, int(each.start[:2]) * 60 + int(each.start[3:]), duration_seconds(each.duration), each.weeks)
         for each in windows
         for weekday, day in enumerate(Day)
         if day in each.days or not each.days
@@ -204,7 +217,7 @@ def _weekly(windows: Iterable[Window]) -> tuple[_Weekly, ...]:
 
 @lru_cache(maxsize=256)
 def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
-    """Expand the weekly windows into actual periods, and merge the periods that touch or overlap.
+    """Expand the windows into actual periods, and merge the periods that touch or overlap.
 
     The result starts shortly before the week `week` and covers more than `HORIZON`. If the last period is longer than
     `HORIZON`, it is treated as endless.
@@ -212,8 +225,8 @@ def _spans(zone: str, windows: tuple[_Weekly, ...], week: int) -> list[Span]:
     first, days = datetime.fromtimestamp(week * WEEK, UTC).date() - timedelta(days=9), 400
     spans = []
     for window in windows:
-        for offset in range((window.weekday - first.weekday()) % 7, days, 7):
-            start = _instant(first + timedelta(days=offset), window.minute, time_zone(zone))
+        for day in window.dates(first, days):
+            start = _instant(day, window.minute, time_zone(zone))
             spans.append(Span(start, start + window.length))
     result = merged(spans)
     if result[-1].end - result[-1].start > HORIZON:

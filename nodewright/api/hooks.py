@@ -50,6 +50,9 @@ class Hook(Model):
     )
     timeout: Duration | None = Field(default=None, description="Timeout of one call. Defaults to 10s.")
     interval: Duration | None = Field(default=None, description="Time between calls. Defaults to 30s.")
+    drains: bool | None = Field(
+        default=None, description="With Notify: also report each node's drain, with its cause, and the node's return."
+    )
 
     @property
     def timeout_seconds(self) -> float:
@@ -76,6 +79,8 @@ def hook_faults(hooks: Sequence[Hook]) -> Iterator[Fault]:
         if "://" in hook.endpoint:  # the value is not repeated, since a URL may hold a credential
             yield Fault(child(path, "endpoint"), None, "is a URL; use the name of an endpoint in HOOK_ENDPOINTS_FILE")
         yield from _query_faults(hook, child(path, "query"))
+        if hook.drains and hook.when not in (When.NOTIFY, None):
+            yield Fault(child(path, "drains"), hook.drains, "needs when: Notify; remove it, or add such a hook")
         for field, text in (("timeout", hook.timeout), ("interval", hook.interval)):
             if text is not None and _positive(text) is None:
                 yield Fault(child(path, field), text, "must be a duration above 0, such as 30s")

@@ -16,6 +16,7 @@ from nodewright.api.shape import Model
 from nodewright.api.status import Condition
 
 TIME_OF_DAY_PATTERN: Final = "^([01][0-9]|2[0-3]):[0-5][0-9]$"
+WEEKS_OF_MONTH: Final = (1, 2, 3, 4, 5, -1)
 
 
 class MaxUnavailable(Model):
@@ -68,7 +69,7 @@ class Day(StrEnum):
 
 
 class Window(Model):
-    """A weekly period in which disruptive work may start."""
+    """A weekly or monthly period in which disruptive work may start."""
 
     days: tuple[Day, ...] = Field(default=(), description="Days on which the window opens. Defaults to every day.")
     start: str = Field(
@@ -80,6 +81,11 @@ class Window(Model):
         default="",
         description="How long the window stays open, from 1m to 168h. Daylight saving time does not change the length.",
         json_schema_extra={"required": True},
+    )
+    weeks: tuple[int, ...] = Field(
+        default=(),
+        description="Occurrences of each day in the month: 1 to 5, or -1 for the last. Defaults to every week.",
+        json_schema_extra={"items": {"type": "integer", "enum": [*WEEKS_OF_MONTH]}},
     )
 
 

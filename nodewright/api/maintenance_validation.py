@@ -9,6 +9,7 @@ from nodewright.api.durations import SECOND, DurationError, duration_seconds, fo
 from nodewright.api.instants import NOT_AN_INSTANT, intended_zone, parse_instant, zone_names
 from nodewright.api.maintenance_policy import (
     TIME_OF_DAY_PATTERN,
+    WEEKS_OF_MONTH,
     Freeze,
     MaintenancePolicy,
     MaintenancePolicySpec,
@@ -52,6 +53,9 @@ def maintenance_warnings(spec: MaintenancePolicySpec, nodes: Iterable[Mapping[st
                 "has no effect without windows; add a window or remove this field",
             )
         )
+    if spec.windows and all(set(each.weeks) == {5} for each in spec.windows):
+        message = "skips the months that have no fifth such day; write -1 for the last one"
+        warnings.append(Fault("spec.windows[0].weeks", [5], message))
     return [*warnings, *_empty_list_warnings(spec)]
 
 
@@ -63,6 +67,9 @@ def _empty_list_warnings(spec: MaintenancePolicySpec) -> Iterator[Fault]:
         if not window.days and "days" in window.model_fields_set:
             message = "opens the window every day; list the days, or remove this field"
             yield Fault(child("spec.windows", index, "days"), [], message)
+        if not window.weeks and "weeks" in window.model_fields_set:
+            message = "opens the window every week; list the weeks, or remove this field"
+            yield Fault(child("spec.windows", index, "weeks"), [], message)
 
 
 def _faults(spec: MaintenancePolicySpec) -> Iterator[Fault]:
@@ -101,6 +108,9 @@ def _window_faults(window: Window, path: str) -> Iterator[Fault]:
         yield Fault(child(path, "duration"), None, "is required")
     elif not 60 <= _seconds(window.duration) <= WEEK:
         yield Fault(child(path, "duration"), window.duration, "must be a duration from 1m to 168h, such as 6h or 1h30m")
+    for index, week in enumerate(window.weeks):
+        if week not in WEEKS_OF_MONTH:
+            yield Fault(child(path, "weeks", index), week, "must be 1 to 5, or -1 for the last such day of the month")
 
 
 def _min_remaining_faults(text: str, windows: tuple[Window, ...]) -> Iterator[Fault]:

@@ -42,6 +42,7 @@ class StatusDraft:
 
     Used when the API server rejects the status as too large (LIF-4b).
     """
+    revision: str = ""
 
 
 class FinalizerChange(StrEnum):

@@ -288,6 +288,7 @@ def _add_leading(
         registry=outside.metrics.registry,
         enqueue=partial(enqueue, trigger="hook"),
     )
+    stores.nodes.subscribe(hooks._node_changed)
     count = publisher(domain, catalog)
 
     def published(name: str, status: Mapping[str, Any]) -> None:
@@ -332,6 +333,7 @@ def _add_leading(
         deferred=domain.defer,
         drifted=domain.drift,
         recurring=domain.recurring,
+        planned=domain._planned,
         pods=pods,
         gate=migration.gate,
         hooks=hooks if outside.calls_hooks else None,

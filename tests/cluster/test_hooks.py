@@ -29,7 +29,7 @@ async def test_hooks_hold_single_nodes_and_report_the_rollout(s: Scenario) -> No
             {"name": "ticket", "when": "BeforeNode", "endpoint": "desk", "interval": "1s"},
             {"name": "alerts", "when": "BeforeNode", "endpoint": "metrics", "query": query, "interval": "1s"},
             {"name": "burn-in", "when": "Health", "endpoint": "desk", "interval": "1s"},
-            {"name": "events", "when": "Notify", "endpoint": "bus"},
+            {"name": "events", "when": "Notify", "endpoint": "bus", "drains": True},
         ]
 
     def waiting(reason, *parts):
@@ -67,7 +67,9 @@ async def test_hooks_hold_single_nodes_and_report_the_rollout(s: Scenario) -> No
 
                 await s.until(lambda: bus.bodies[-1]["type"].endswith("rollout.completed"), "the end is reported")
                 kinds = sorted(each["type"].removeprefix("com.nvidia.nodewright.") for each in bus.bodies)
-                assert kinds == ["batch.started"] * 3 + ["node.completed"] * 3 + ["rollout.completed"]
+                for_each_node = ["batch.started", "node.draining", "node.returned", "node.completed"]
+                assert kinds == sorted([*for_each_node * 3, "rollout.completed"])
+                assert {each["data"]["revision"] for each in bus.bodies} == {s.cr().status["revision"]}
                 assert {each["node"] for each in server.bodies if each["when"] == "Health"} == {denied, alerting, free}
                 assert {each["revision"] for each in server.bodies} == {s.cr().status["revision"]}
                 assert [each for each in (TOKEN, PATH) if each in s.stage.processes.log_tail("operator", 5000)] == []

@@ -255,6 +255,9 @@ tests:
       - {series: 'nodewright_drift_node_count{nodewright_name="weekly",result="differs"}', values: "2x90"}
       - {series: 'nodewright_recurring_node_count{nodewright_name="weekly"}', values: "2x90"}
       - {series: 'nodewright_recurring_wait_seconds{nodewright_name="weekly"}', values: "687600+60x90"}
+      - {series: 'nodewright_recurring_overdue_node_count{nodewright_name="weekly"}', values: "0x60 2x30"}
+      - {series: 'nodewright_recurring_wait_seconds{nodewright_name="monthly"}', values: "687600+60x90"}
+      - {series: 'nodewright_recurring_overdue_node_count{nodewright_name="monthly"}', values: "0x90"}
     alert_rule_test:
       - {eval_time: 30m, alertname: NodeWrightRecurringWorkOverdue}
       - eval_time: 80m
@@ -272,3 +275,70 @@ tests:
             exp_annotations:
               summary: "Drift detection of kept reports differs on 2 nodes"
               runbook: docs/alerts.md#nodewrightdrifted
+  - name: nodewright_paused alerts after 24h, also if the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_paused{nodewright_name="long",pod="a"}', values: "1x20 stale"}
+      - {series: 'nodewright_paused{nodewright_name="long",pod="b"}', values: "_x24 1x1440"}
+      - {series: 'nodewright_paused{nodewright_name="short"}', values: "1x1420 0x30"}
+    alert_rule_test:
+      - {eval_time: 1439m, alertname: NodeWrightPausedTooLong}
+      - eval_time: 1441m
+        alertname: NodeWrightPausedTooLong
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: long}
+            exp_annotations:
+              summary: "NodeWright long has been paused for 24 hours"
+              runbook: docs/alerts.md#nodewrightpausedtoolong
+  - name: nodewright_approval_required alerts after 1h, also if the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_approval_required{nodewright_name="long",pod="a"}', values: "1x20 stale"}
+      - {series: 'nodewright_approval_required{nodewright_name="long",pod="b"}', values: "_x24 1x60"}
+      - {series: 'nodewright_approval_required{nodewright_name="short"}', values: "1x40 0x30"}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: NodeWrightApprovalPending}
+      - eval_time: 61m
+        alertname: NodeWrightApprovalPending
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: long}
+            exp_annotations:
+              summary: "NodeWright long has waited an hour for approval"
+              runbook: docs/alerts.md#nodewrightapprovalpending
+  - name: nodewright_inspection_overdue_node_count alerts after 1h, also if the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_inspection_overdue_node_count{nodewright_name="long",pod="a"}', values: "1x20 stale"}
+      - {series: 'nodewright_inspection_overdue_node_count{nodewright_name="long",pod="b"}', values: "_x24 1x60"}
+      - {series: 'nodewright_inspection_overdue_node_count{nodewright_name="short"}', values: "1x40 0x30"}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: NodeWrightInspectionsOverdue}
+      - eval_time: 61m
+        alertname: NodeWrightInspectionsOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: long}
+            exp_annotations:
+              summary: "NodeWright long has not inspected some nodes for two intervals"
+              runbook: docs/alerts.md#nodewrightinspectionsoverdue
+  - name: nodewright_withheld_node_count alerts after 1h, also if the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_withheld_node_count{nodewright_name="long",pod="a"}', values: "1x20 stale"}
+      - {series: 'nodewright_withheld_node_count{nodewright_name="long",pod="b"}', values: "_x24 1x60"}
+      - {series: 'nodewright_withheld_node_count{nodewright_name="short"}', values: "1x40 0x30"}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: NodeWrightFixesWithheld}
+      - eval_time: 61m
+        alertname: NodeWrightFixesWithheld
+        exp_alerts:
+          - exp_labels: {severity: warning, nodewright_name: long}
+            exp_annotations:
+              summary: "Nodes of NodeWright long have OS fixes that cannot be installed"
+              runbook: docs/alerts.md#nodewrightfixeswithheld
+  - name: the retry of a deferred drain does not alert again
+    interval: 1m
+    input_series:
+      - {series: 'nodewright_stalled{nodewright_name="os",reason="DrainDeferred"}', values: "1x70"}
+      - {series: 'nodewright_condition{nodewright_name="os",type="DrainBlocked"}', values: "0x10 1x60"}
+    alert_rule_test:
+      - {eval_time: 60m, alertname: NodeWrightDrainBlocked}

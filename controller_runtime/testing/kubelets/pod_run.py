@@ -412,6 +412,8 @@ class PodRun:
                 ended = replace(
                     ended, exit_code=outcome.exit_code, reason=outcome.reason or "Error", message=outcome.message
                 )
+            case Kind.SUCCEED:
+                ended = replace(ended, message=outcome.message)
             case Kind.OOM:
                 ended = replace(ended, exit_code=KILLED, reason="OOMKilled")
             case Kind.STATUS_UNKNOWN:

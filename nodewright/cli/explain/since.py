@@ -54,7 +54,8 @@ def _causes(sight: Sight, cr: CR, name: str, reason: Reason) -> Iterator[float |
 
 def _closed_since(policy: Maintenance, code: Code, now: float) -> float:
     freeze = policy.calendar.freeze(now) if code is Code.FROZEN else None
-    spans = closed_spans([policy.calendar], now - WEEK, now + 1)
+    weeks = 18 if any(each.weeks for each in policy.calendar.windows) else 1  # fifth weeks are up to 17 apart
+    spans = closed_spans([policy.calendar], now - weeks * WEEK, now + 1)
     closed = freeze.start if freeze else spans[-1].start if spans and spans[-1].end > now else 0.0
     return max(closed, seconds_of(policy.created) or 0.0)
 

@@ -33,6 +33,7 @@ def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> 
         long_lists=lambda: long_lists(result),
         whole=lambda: whole().fields,
         least=lambda: least_status(result),
+        revision=result.revision,
     )
 
 

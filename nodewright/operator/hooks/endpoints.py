@@ -35,6 +35,7 @@ class Format(StrEnum):
     CLOUDEVENTS = "cloudevents"
     SLACK = "slack"
     TEAMS = "teams"
+    DISCORD = "discord"
 
 
 class EndpointError(Exception):

@@ -1,14 +1,20 @@
-"""Builds the request for a notification: a CloudEvent, or a message for Slack or Microsoft Teams (HOK-6)."""
+"""Builds the request for a notification: a CloudEvent, or a message for Slack, Microsoft Teams or Discord (HOK-6)."""
 
 import html
+import re
+from typing import Final
 
 from nodewright.api import keys
 from nodewright.api.hooks import Hook
+from nodewright.model.texts import shorten
 from nodewright.model.times import rfc3339
 from nodewright.operator.hooks.client import Message
 from nodewright.operator.hooks.endpoints import Format
 from nodewright.operator.hooks.notices import Kind, Notice
 from nodewright.operator.hooks.replies import printable
+
+_DISCORD_LIMIT: Final = 2000
+_SUPPRESS_EMBEDS: Final = 4
 
 
 def message_for(name: str, hook: Hook, notice: Notice, form: Format, *, event_id: str, time: float) -> Message | None:
@@ -19,12 +25,19 @@ def message_for(name: str, hook: Hook, notice: Notice, form: Format, *, event_id
     if notice.kind is Kind.NODE_COMPLETED:
         return None
     line = printable(f"NodeWright {name}: {notice.message}")
-    return Message(name, hook, _slack(line) if form is Format.SLACK else _teams(line), notice.node)
+    body_of = {Format.SLACK: _slack, Format.TEAMS: _teams, Format.DISCORD: _discord}[form]
+    return Message(name, hook, body_of(line), notice.node)
 
 
 def _slack(line: str) -> dict[str, object]:
     """`<`, `>` and `&` are escaped, because Slack reads them as mentions and links."""
     return {"text": html.escape(line, quote=False), "mrkdwn": False}
+
+
+def _discord(line: str) -> dict[str, object]:
+    """Discord always reads Markdown, so that is escaped. Mentions and previews of links are turned off."""
+    content = shorten(re.sub(r"[\\*_~`|<\[\]]", r"\\\g<0>", line), _DISCORD_LIMIT)
+    return {"content": content, "allowed_mentions": {"parse": []}, "flags": _SUPPRESS_EMBEDS}
 
 
 def _teams(line: str) -> dict[str, object]:

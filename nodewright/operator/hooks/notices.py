@@ -22,6 +22,8 @@ class Kind(StrEnum):
     ROLLED_BACK = "rollout.rolled-back"
     COMPLETED = "rollout.completed"
     DRIFTED = "rollout.drifted"
+    NODE_DRAINING = "node.draining"
+    NODE_RETURNED = "node.returned"
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,19 +50,42 @@ class Progress:
         self._nodes: Mapping[str, object] = {}
         self._batches: dict[str, tuple[object, int]] = {}
         self._states: set[tuple[object, ...]] = set()
+        self._rolled_out = stored.get("revision") if _has_drifted(stored) else None
+        """The revision whose further work is no first rollout."""
+        self._is_repairing = False
         self.advance(stored)
 
-    def advance(self, status: Mapping[str, Any]) -> list[Notice]:
-        """Return a notice for each thing that happened between the previous status and this status."""
+    def advance(self, status: Mapping[str, Any], *, repairs: bool = False) -> list[Notice]:
+        """Return a notice for each thing that happened between the previous status and this status.
+
+        `repairs` says whether the NodeWright repairs drift.
+        """
         batch = max((number for _, number in self._batches.values()), default=0)
         notices = [replace(each, batch=batch) for each in self._finished_nodes(status)]
         notices += self._started_batches(status)
         batch = max((number for _, number in self._batches.values()), default=0)
         revision = str(status.get("revision", ""))
-        states: dict[tuple[object, ...], Notice] = {_identity(each, revision, batch): each for each in _states(status)}
+        states = {_identity(each, revision, batch): each for each in self._true_states(status, repairs=repairs)}
         notices += (replace(notice, batch=batch) for key, notice in states.items() if key not in self._states)
         self._states = set(states)
         return [replace(notice, revision=revision) for notice in notices]
+
+    def _true_states(self, status: Mapping[str, Any], *, repairs: bool) -> Iterator[Notice]:
+        """A node that awaits its repair is `complete`, so that status does not mean that the repairs have ended."""
+        has_drifted = _has_drifted(status)
+        if not repairs or status.get("revision") != self._rolled_out:
+            self._is_repairing = False
+        elif has_drifted and status.get("status") != Status.COMPLETE:
+            self._is_repairing = True
+        for notice in _states(status):
+            if notice.kind is not Kind.COMPLETED:
+                yield notice
+            elif not self._is_repairing:
+                self._rolled_out = status.get("revision")
+                yield notice
+            elif not has_drifted:
+                self._is_repairing = False
+                yield replace(notice, message="the work that inspections have found so far is done")
 
     def _finished_nodes(self, status: Mapping[str, Any]) -> Iterator[Notice]:
         before, self._nodes = self._nodes, _map(status.get("nodeStatus"))
@@ -84,6 +109,10 @@ class Progress:
                 yield Notice(Kind.BATCH_STARTED, f"batch {number}{where} started", compartment=name, batch=number)
 
 
+def _has_drifted(status: Mapping[str, Any]) -> bool:
+    return any(each.kind is Kind.DRIFTED for each in _states(status))
+
+
 def _identity(notice: Notice, revision: str, batch: int) -> tuple[object, ...]:
     """Return what must change before a lasting state is announced again."""
     if notice.kind is Kind.ROLLED_BACK:
@@ -103,7 +132,7 @@ def _states(status: Mapping[str, Any]) -> Iterator[Notice]:
         yield _of_condition(Kind.DRIFTED, "hosts differ from their packages", true["Drifted"])
     if "RolledBack" in true:
         yield _of_condition(Kind.ROLLED_BACK, "a rollback has started", true["RolledBack"])
-    if status.get("status") == Status.COMPLETE:
+    if status.get("status") == Status.COMPLETE and "Stalled" not in true:
         if status.get("completeNodes") != "0/0":
             yield Notice(Kind.COMPLETED, f"the rollout is complete ({status.get('completeNodes')} nodes)")
         return

@@ -4,7 +4,7 @@ import logging
 from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -15,7 +15,10 @@ from tenacity import AsyncRetrying, RetryCallState, retry_if_exception_type, wai
 from controller_runtime.clock import Clock
 from nodewright.api.hooks import Hook, When
 from nodewright.model.hooks import Verdict
+from nodewright.model.objects import Node
+from nodewright.model.pick import pick_of
 from nodewright.model.snapshot import CR
+from nodewright.operator.hooks._node_notices import node_notice
 from nodewright.operator.hooks.callers import stable_id
 from nodewright.operator.hooks.client import Attempt, HookClient
 from nodewright.operator.hooks.endpoints import EndpointError, Format
@@ -52,6 +55,8 @@ class Notifier:
         self._client = client
         self._clock = clock
         self._progress: dict[str, tuple[str, Progress]] = {}
+        self._with_drains: dict[str, tuple[CR, str]] = {}
+        """The NodeWrights that report drains, each with its revision."""
         self._queues: dict[tuple[str, Hook], deque[_Queued]] = {}
         self._dropped = Counter(
             "nodewright_hook_notifications_dropped_total",
@@ -60,7 +65,7 @@ class Notifier:
             registry=registry,
         )
 
-    def follow(self, cr: CR) -> None:
+    def follow(self, cr: CR, revision: str = "") -> None:
         """Start tracking the NodeWright's status if it has a `Notify` hook, and stop tracking if it has none.
 
         The first notifications describe the changes since the stored status.
@@ -69,25 +74,40 @@ class Notifier:
             self.forget(cr.name)
         elif cr.name not in self._progress or self._progress[cr.name][0] != cr.meta.uid:
             self._progress[cr.name] = (cr.meta.uid, Progress(cr.published))
+        self._with_drains.pop(cr.name, None)
+        if any(hook.drains for hook in _notify_hooks(cr)):
+            self._with_drains[cr.name] = cr, revision or str(cr.published.get("revision", ""))
 
     def forget(self, name: str) -> None:
         """Stop tracking a NodeWright. Notifications that are already queued are still sent."""
         self._progress.pop(name, None)
+        self._with_drains.pop(name, None)
 
     def observe(self, cr: CR, status: Mapping[str, Any], group: TaskGroup) -> None:
         """Queue a notification for each change that this status shows."""
         if cr.name not in self._progress:
             return
+        for notice in self._progress[cr.name][1].advance(status, repairs=_repairs(cr)):
+            self._queue(cr, notice, _notify_hooks(cr), group)
+
+    def _observe_node(self, old: Node, new: Node, group: TaskGroup) -> None:
+        for cr, revision in self._with_drains.values():
+            if (notice := node_notice(cr.name, old, new)) is not None:
+                notice = replace(notice, revision=revision)
+                if pick := pick_of(cr.name, new) or pick_of(cr.name, old):
+                    notice = replace(notice, batch=pick.batch, compartment=pick.compartment)
+                self._queue(cr, notice, [hook for hook in _notify_hooks(cr) if hook.drains], group)
+
+    def _queue(self, cr: CR, notice: Notice, hooks: list[Hook], group: TaskGroup) -> None:
         now = self._clock.now().timestamp()
-        for notice in self._progress[cr.name][1].advance(status):
-            event_id = stable_id(cr.meta.uid, notice, now)
-            for hook in _notify_hooks(cr):
-                if (cr.name, hook) not in self._queues:
-                    group.start_soon(self._deliver, cr.name, hook, name="notifications")
-                queue = self._queues.setdefault((cr.name, hook), deque(maxlen=MOST_QUEUED))
-                if len(queue) == MOST_QUEUED:
-                    self._dropped.labels(hook.endpoint).inc()
-                queue.append(_Queued(notice, event_id, now))
+        event_id = stable_id(cr.meta.uid, notice, now)
+        for hook in hooks:
+            if (cr.name, hook) not in self._queues:
+                group.start_soon(self._deliver, cr.name, hook, name="notifications")
+            queue = self._queues.setdefault((cr.name, hook), deque(maxlen=MOST_QUEUED))
+            if len(queue) == MOST_QUEUED:
+                self._dropped.labels(hook.endpoint).inc()
+            queue.append(_Queued(notice, event_id, now))
 
     async def _deliver(self, name: str, hook: Hook) -> None:
         backoff = wait_exponential(max=hook.interval_seconds)
@@ -160,3 +180,8 @@ def _notify_hooks(cr: CR) -> list[Hook]:
     if cr.spec is None or cr.meta.deletion_timestamp:
         return []
     return [hook for hook in cr.spec.hooks if hook.when is When.NOTIFY and hook.query is None]
+
+
+def _repairs(cr: CR) -> bool:
+    packages = cr.spec.packages.values() if cr.spec is not None else ()
+    return any(each.drift_detection is not None and each.drift_detection.mode == "Repair" for each in packages)

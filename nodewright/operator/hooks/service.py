@@ -8,8 +8,10 @@ from anyio.abc import TaskGroup
 from opentelemetry import trace
 from prometheus_client import CollectorRegistry
 
+from controller_runtime.cache import Change
 from controller_runtime.clock import Clock
 from nodewright.model.hooks import HookReplies
+from nodewright.model.objects import Node
 from nodewright.model.plan import Plan
 from nodewright.model.snapshot import CR
 from nodewright.operator.hooks.callers import Callers
@@ -50,7 +52,7 @@ class Hooks:
 
     def planned(self, cr: CR, plan: Plan) -> None:
         """Start the hook calls that the plan asks for. Call this before the plan's status is published."""
-        self._notifier.follow(cr)
+        self._notifier.follow(cr, plan.status.revision if plan.status is not None else "")
         if self._group is not None and not plan.is_partial:
             self._callers.want(cr, plan.hook_calls, self._group)
 
@@ -58,6 +60,11 @@ class Hooks:
         """Send notifications for the changes in a published status."""
         if self._group is not None and cr is not None:
             self._notifier.observe(cr, status, self._group)
+
+    def _node_changed(self, change: Change[Node]) -> None:
+        """Send notifications for a node's drain or return."""
+        if self._group is not None and change.old is not None and change.new is not None:
+            self._notifier._observe_node(change.old, change.new, self._group)
 
     def forget(self, name: str) -> None:
         """Stop the hook calls of a deleted NodeWright, and stop tracking its status."""

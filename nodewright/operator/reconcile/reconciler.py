@@ -92,6 +92,7 @@ class Reconciler:
         competition: Competition | None = None,
         drifted: Callable[[str, Mapping[str, int]], None] = lambda name, counts: None,
         recurring: Callable[[str, int, int], None] = lambda name, nodes, since: None,
+        planned: Callable[[Snapshot, Plan], None] = lambda snapshot, plan: None,
     ) -> None:
         self._stores = stores
         self._catalog = catalog
@@ -105,6 +106,7 @@ class Reconciler:
         self._held = held
         self._deferred = deferred
         self._drifted, self._recurring = drifted, recurring
+        self._planned = planned
         self._gate = gate
         self._hooks = hooks
         self._tracer = tracer or trace.NoOpTracer()
@@ -193,6 +195,7 @@ class Reconciler:
         self._intervals[cr.name] = throttle if plan.wake_at == now else max(throttle, self._plan_interval)
         if self._hooks is not None:
             self._hooks.planned(cr, plan)
+        self._planned(snapshot, plan)
         self._pods.want_selector(cr.name, protected_selector(cr))
         self._pods.checked.follow(cr, plan)
         self._pods.devices.follow(cr.name, cr)

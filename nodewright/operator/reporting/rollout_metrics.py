@@ -15,8 +15,12 @@ from prometheus_client.registry import Collector
 
 from controller_runtime.clock import Clock, SystemClock
 from nodewright.api.status import Stage, State, Status
+from nodewright.engine.rollout.predecessors import is_paused
 from nodewright.engine.status.conditions import OURS, condition_of
+from nodewright.model.plan import Plan
 from nodewright.model.reason import Code
+from nodewright.model.snapshot import Snapshot
+from nodewright.operator.reporting._inspection_counts import OVERDUE, WITHHELD, WORK_OVERDUE, Inspections
 
 LEGACY_POLICY: Final = "legacy"
 """The value of the `policy_name` label for a rollout without a DeploymentPolicy."""
@@ -50,6 +54,12 @@ _FAMILIES: Final = (
     _Family("drift_node_count", ("result",), "Nodes whose drift detection has the result differs, or unknown."),
     _Family("recurring_node_count", (), "Nodes that differ only by recurring work, which is queued or in progress."),
     _Family("recurring_wait_seconds", (), "Longest time for which recurring work has been due on a node."),
+    _Family(WORK_OVERDUE, (), "Nodes whose recurring work has waited over 8 days, and for a whole window if any."),
+    _Family(OVERDUE, (), "Complete nodes without an inspection for more than two intervals."),
+    _Family(WITHHELD, (), "Nodes with OS fixes that cannot be installed, or package sources that cannot be read."),
+    _Family("stalled", ("reason",), "1 for the reason of the condition Stalled, while that is True."),
+    _Family("paused", (), "1 while the NodeWright is paused, even if it is complete, else 0."),
+    _Family("approval_required", (), "1 while the rollout waits for approval, else 0."),
     _Family("rollout_halted", (), "1 while the failed nodes of this revision exceed health.maxFailed, else 0."),
     _Family("condition", ("type",), "1 while the NodeWright's condition is True, else 0."),
     _Family("package_state_count", (*_PACKAGE, "state"), "Nodes on which the package is in each state."),
@@ -97,6 +107,8 @@ class DomainMetrics(Collector):
         self._oldest_hold: dict[str, float | None] = {}
         self._recurring: dict[str, tuple[int, int]] = {}
         self._drift: dict[str, list[_Sample]] = {}
+        self._paused: dict[str, bool] = {}
+        self._inspections: dict[str, Inspections] = {}
         self._prefixes = ("nodewright", "skyhook") if publish_legacy else ("nodewright",)
         self._published: dict[str, _Samples] = {}
         self._held: dict[str, list[_Sample]] = {}
@@ -139,6 +151,17 @@ class DomainMetrics(Collector):
         """Record how many nodes have recurring work, and since when the first has waited, or 0 (DAY-3)."""
         self._recurring[cr_name] = nodes, since
 
+    def _planned(self, snapshot: Snapshot, plan: Plan) -> None:
+        """Record what the status does not show: a pause, and the nodes' inspections."""
+        cr, before = snapshot.cr, self._inspections.get(snapshot.cr.name)
+        self._paused[cr.name] = is_paused(cr)
+        if plan.is_partial:
+            return
+        packages = cr.spec.packages.items() if cr.spec is not None else ()
+        intervals = {name: each.drift_detection.seconds for name, each in packages if each.drift_detection}
+        since = before.since if before and before.intervals == intervals else self._clock.now().timestamp()
+        self._inspections[cr.name] = Inspections(cr.name, intervals, since, plan.outcomes, snapshot.maintenance)
+
     def names(self) -> list[str]:
         """Return the names of the NodeWrights that have series."""
         return list(self._published)
@@ -147,6 +170,8 @@ class DomainMetrics(Collector):
         """Remove all series of a deleted NodeWright."""
         self._oldest_hold.pop(cr_name, None)
         self._recurring.pop(cr_name, None)
+        self._paused.pop(cr_name, None)
+        self._inspections.pop(cr_name, None)
         self._drift.pop(cr_name, None)
         self._held.pop(cr_name, None)
         self._config_held.pop(cr_name, None)
@@ -157,6 +182,8 @@ class DomainMetrics(Collector):
         self._published = {}
         self._oldest_hold = {}
         self._recurring = {}
+        self._paused = {}
+        self._inspections = {}
         self._drift = {}
         self._held = {}
         self._config_held = {}
@@ -175,6 +202,9 @@ class DomainMetrics(Collector):
         now = self._clock.now().timestamp()
         for cr, samples in published:
             samples["drift_node_count"] = self._drift.get(cr, [])
+            samples["paused"] = [((), float(self._paused.get(cr, False)))]
+            counts = inspections.counts(now) if (inspections := self._inspections.get(cr)) else {}
+            samples |= {name: [((), counts.get(name, 0))] for name in (OVERDUE, WITHHELD, WORK_OVERDUE)}
             nodes, due = self._recurring.get(cr, (0, 0))
             samples["recurring_node_count"] = [((), nodes)] if nodes else []
             samples["recurring_wait_seconds"] = [((), max(0.0, now - due))] if due else []
@@ -209,7 +239,10 @@ def _condition_samples(published: Mapping[str, Any]) -> _Samples:
     true = {each.get("type") for each in found or () if isinstance(each, Mapping) and each.get("status") == "True"}
     stopped = condition_of(published, "RolloutStopped")
     halted = "RolloutStopped" in true and stopped.get("reason") == Code.TOO_MANY_FAILURES
+    awaits_approval = "Waiting" in true and condition_of(published, "Waiting").get("reason") == Code.APPROVAL_REQUIRED
     return {
+        "stalled": [((str(condition_of(published, "Stalled").get("reason")),), 1.0)] if "Stalled" in true else [],
+        "approval_required": [((), float(awaits_approval))],
         "condition": [((type_,), float(type_ in true)) for type_ in _CONDITIONS],
         "rollout_halted": [((), float(halted))],
     }

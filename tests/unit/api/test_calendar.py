@@ -1,12 +1,14 @@
 """The calendar of a MaintenancePolicy, and its admission rules."""
 
 import math
+from calendar import monthcalendar
 from datetime import datetime
+from zoneinfo import ZoneInfo
 
 import pytest
 
 from nodewright.api.calendar import Calendar, closed_spans, next_common_window, next_opening
-from nodewright.api.maintenance_validation import check_maintenance_policy
+from nodewright.api.maintenance_validation import check_maintenance_policy, maintenance_warnings
 from nodewright.model.maintenance import read_maintenance
 
 
@@ -96,6 +98,37 @@ def test_closed_spans_join_windows_and_freezes() -> None:
     assert closed_spans(found, times[0], times[-1]) == list(zip(times[::2], times[1::2], strict=True))
 
 
+def monthly(*weeks, day="Sat", start="22:00", duration="8h"):
+    return window(start, duration, day) | {"weeks": list(weeks)}
+
+
+@pytest.mark.parametrize("zone", ["Pacific/Auckland", "America/Los_Angeles"])
+@pytest.mark.parametrize("weeks", [[1], [2, 4], [3], [5], [-1], [4, 5, -1]], ids=str)
+def test_a_monthly_window_opens_on_those_occurrences_of_its_local_day(weeks, zone):
+    """WIN-1. February 2028 has five Tuesdays."""
+    found, now = calendar(monthly(*weeks, day="Tue"), timeZone=zone), at("2028-01-01T00:00")
+    for month in range(1, 13):
+        tuesdays = [week[1] for week in monthcalendar(2028, month) if week[1]]
+        for day in sorted({tuesdays[week - (week > 0)] for week in weeks if week <= len(tuesdays)}):
+            start = datetime(2028, month, day, 22, tzinfo=ZoneInfo(zone)).timestamp()
+            assert (next_opening([found], now), found.next_change(start)) == (start, start + 8 * 3600)
+            now = start + 8 * 3600
+
+
+@pytest.mark.parametrize(("saturday", "sunday", "touch"), [(1, 1, True), (1, 2, True), (-1, 1, True), (1, 3, False)])
+def test_monthly_windows_count_as_one_for_min_remaining_only_if_they_ever_touch(saturday, sunday, touch):
+    """WIN-10."""
+    windows = [monthly(saturday, duration="2h"), monthly(sunday, day="Sun", start="00:00", duration="2h")]
+    assert bool(check_maintenance_policy({"spec": {"windows": windows, "minRemaining": "3h"}})) != touch
+
+
+@pytest.mark.parametrize(("weeks", "warns"), [([], True), ([5], True), ([1, 5], False), ([-1], False)])
+def test_weeks_that_mean_always_or_rarely_get_a_warning(weeks, warns):
+    """WIN-10."""
+    spec = read_maintenance("p", {"windows": [monthly(*weeks)]}).spec
+    assert [each.path for each in maintenance_warnings(spec)] == ["spec.windows[0].weeks"] * warns
+
+
 NOON = "2027-03-01T12:00:00Z"
 
 
@@ -106,6 +139,7 @@ NOON = "2027-03-01T12:00:00Z"
         ({"timeZone": "../zones"}, "timeZone"),
         ({"timeZone": ""}, "timeZone"),
         ({"windows": [window("22:00", "1h", "Saturday")]}, "windows[0].days[0]"),
+        *(({"windows": [monthly(1, week)]}, "windows[0].weeks[1]") for week in (0, 6, -2, "last", True, 1.5)),
         ({"windows": [window("24:00", "1h")]}, "windows[0].start"),
         ({"windows": [window("9:00", "1h")]}, "windows[0].start"),
         ({"windows": [{"duration": "1h"}]}, "windows[0].start"),

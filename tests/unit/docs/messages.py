@@ -320,7 +320,7 @@ def maintenance_policies() -> Iterator[Case]:
     for rules, spec in (
         ("BUD-15", {"maxUnavailable": {"count": 1, "percent": 10}}),
         ("WIN-10", {"timeZone": "Europe/Berlim"}),
-        ("WIN-10", {"windows": [{}, {"start": "9:00", "duration": "2d"}], "minRemaining": "soon"}),
+        ("WIN-10", {"windows": [{}, {"start": "9:00", "duration": "2d", "weeks": [6]}], "minRemaining": "soon"}),
         ("WIN-10", {"windows": [{"start": "09:00", "duration": "1h"}], "minRemaining": "1h"}),
         ("WIN-10", {"freezes": [{"from": "2027-03-01", "until": "later"}, {"name": "a", "from": noon, "until": noon}]}),
         ("OTH-5", {"otherControllers": {"holds": [{}, {"name": "a", "condition": "Busy", "values": ["yes"]}]}}),
@@ -336,7 +336,8 @@ def maintenance_policies() -> Iterator[Case]:
     for rules, spec in (
         ("BUD-15", {"nodeSelector": {"matchLabels": {"a": "b"}}}),
         ("WIN-10", {"minRemaining": "1h", "windows": []}),
-        ("WIN-10", {"windows": [{"days": [], "start": "09:00", "duration": "1h"}]}),
+        ("WIN-10", {"windows": [{"days": [], "weeks": [], "start": "09:00", "duration": "1h"}]}),
+        ("WIN-10", {"windows": [{"weeks": [5], "start": "09:00", "duration": "1h"}]}),
     ):
         yield Case(
             rules, _answered(kind=head["kind"], at="maintenancepolicy", new={**head, "spec": spec}, warnings=True)
@@ -371,6 +372,7 @@ def hooks() -> Iterator[Case]:
         [{**hook, "endpoint": "https://desk.example.com"}],
         [{**hook, "when": "Notify", "query": "up"}],
         [{**hook, "query": ""}],
+        [{**hook, "drains": True}],
         [{**hook, "query": 'up{node="$node"}'}],
         [{**hook, "interval": "0s"}],
     ):

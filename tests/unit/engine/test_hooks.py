@@ -231,6 +231,7 @@ def test_a_health_hook_is_asked_through_the_soak_but_not_while_paused():
         ([TICKET, TICKET], "[1].name"),
         ([{**TICKET, "when": "Notify", "query": "up"}], "[0].query"),
         ([{**GATE, "query": 'up{node="$node"}'}], "[0].query"),
+        ([{**TICKET, "drains": True}], "[0].drains"),
         ([{**TICKET, "query": " "}], "[0].query"),
         ([{**TICKET, "interval": "0s"}], "[0].interval"),
         ([{**TICKET, "timeout": "soon"}], "[0].timeout"),

@@ -50,6 +50,7 @@ def families() -> list[Metric]:
     runtime.certificate("webhooks", 0.0)
     domain = DomainMetrics(registry, publish_legacy=True)
     status = {"status": "complete", "packageList": "a:1.0.0", "compartmentStatuses": {"__default__": {}}}
+    status["conditions"] = [{"type": "Stalled", "status": "True", "reason": "StageFailed"}]
     domain.publish("cr", {**status, "nodeStatus": {"n": "complete"}}, strategies={})
     domain.hold("cr", {"BatchFull": 1}, {"tuning": 2})
     domain.defer("cr", 0.0)

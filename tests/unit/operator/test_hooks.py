@@ -311,6 +311,37 @@ async def test_notifications_are_cloud_events_or_one_escaped_line(tmp_path):
         assert event["data"].items() >= {"nodewright": "tuning", "revision": "rev"}.items()
 
 
+@pytest.mark.parametrize("tail", ["", "*" * 2000], ids=["short", "long"])
+async def test_discord_gets_text_without_markup_or_mentions_within_its_limit(tmp_path, tail):
+    """HOK-6"""
+    async with hook_server(tmp_path, responding(204)) as chat:
+        file = write_endpoints(tmp_path, desk={**chat.entry, "format": "discord"})
+        async with operator(file, NOTIFY) as running:
+            running.publish(conditions=[STALLED | {"message": rf"@everyone <@1> \[a](b) `c` ||d||{tail}"}])
+            (body,) = await until(lambda: chat.bodies)
+    assert r"stalled: @everyone \<@1> \\\[a\](b) \`c\` \|\|d\|\|" in body["content"]
+    assert (body["allowed_mentions"], len(body["content"]) <= 2000) == ({"parse": []}, True)
+
+
+@pytest.mark.parametrize(
+    ("repairs", "revision", "is_sent"), [(True, "a", False), (True, "b", True), (False, "a", True)]
+)
+def test_remaining_drift_delays_only_the_completion_of_repairs(repairs, revision, is_sent):
+    """HOK-6"""
+    status = {"status": "complete", "revision": "a", "conditions": [{"type": "Drifted", "status": "True"}]}
+    progress = Progress(status)
+    progress.advance(status | {"status": "in_progress", "revision": revision}, repairs=repairs)
+    notices = progress.advance(status | {"revision": revision}, repairs=repairs)
+    assert [each.kind for each in notices] == ["rollout.completed"] * is_sent
+
+
+def test_a_stall_is_reported_once_also_if_every_node_has_finished():
+    """HOK-6"""
+    progress = Progress({})
+    statuses = ({"status": each, "conditions": [STALLED]} for each in ("complete", "in_progress", "complete"))
+    assert [notice.kind for each in statuses for notice in progress.advance(each)] == ["rollout.stalled"]
+
+
 class Hurried(SystemClock):
     """Sleeping takes no real time."""
 

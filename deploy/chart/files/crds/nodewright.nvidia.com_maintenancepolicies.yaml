@@ -166,6 +166,19 @@ spec:
                       description: How long the window stays open, from 1m to 168h. Daylight saving time does not change the
                         length.
                       type: string
+                    weeks:
+                      description: 'Occurrences of each day in the month: 1 to 5, or -1 for the last. Defaults to every week.'
+                      type: array
+                      items:
+                        type: integer
+                        enum:
+                        - 1
+                        - 2
+                        - 3
+                        - 4
+                        - 5
+                        - -1
+                      x-kubernetes-list-type: atomic
                   required:
                   - start
                   - duration

@@ -395,6 +395,9 @@ spec:
                       - type: string
                       pattern: ^\+?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|[uµμm]?s|m|h))+)$|^-(0|((0+(\.0*)?|\.0+)(ns|[uµμm]?s|m|h))+)$
                       x-kubernetes-int-or-string: true
+                    drains:
+                      description: 'With Notify: also report each node''s drain, with its cause, and the node''s return.'
+                      type: boolean
                   required:
                   - name
                   - when
