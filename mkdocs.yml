@@ -31,6 +31,7 @@ nav:
       - workloads.md
       - runtime-required.md
       - simulate.md
+      - on-call.md
       - kubectl.md
       - troubleshooting.md
   - Operate:

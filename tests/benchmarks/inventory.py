@@ -1,6 +1,7 @@
 """The CPU time and memory of `kubectl nodewright inventory`, with three packages a node, on a real control plane.
 
-Run `python -m tests.benchmarks.inventory [nodes]`. It exits with 1 if a format needs 10 s or 500 MiB (DAY-4).
+Run `python -m tests.benchmarks.inventory [nodes]`. It exits with 1 if a format needs 10 s or 500 MiB (DAY-4), or if
+a command for people on call needs more than twice the time of `status`.
 """
 
 import asyncio
@@ -20,6 +21,15 @@ from tests.unit.host.trees import manifest
 
 SECONDS, MEBIBYTES = 10, 500
 PACKAGES = {name: package(driftDetection={}) for name in ("driver", "kernel", "tuning")}
+ON_CALL = (
+    "overview",
+    "inventory",
+    "inventory -o json",
+    "history --node node-00007",
+    "pause --all -y",
+    "resume --all",
+    "reboot node-00007 --now --dry-run=server",
+)
 IMAGES = [{"names": [f"registry.example/a@sha256:{n:064}", f"registry.example/a:{n}"]} for n in range(50)]
 
 
@@ -34,6 +44,7 @@ def nodes(count):
         finding = {"about": "", "time": int(time.time()) - number % 600, "report": {"result": "same"}}
         own = {key: json.dumps(state), keys.inspect_key(CR_NAME): json.dumps(dict.fromkeys(PACKAGES, finding))}
         metadata = {"name": f"node-{number:05}", "annotations": annotations | own}
+        metadata["labels"] = {"kubernetes.io/hostname": metadata["name"]}
         yield {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": {"images": IMAGES}}
 
 
@@ -58,11 +69,32 @@ def measure(kubeconfig, output, count):
     return seconds < SECONDS and mebibytes < MEBIBYTES
 
 
+def compare_with_status(kubeconfig):
+    def seconds(line):
+        command = [sys.executable, "-m", "nodewright.cli.main", *line.split(), "--kubeconfig", kubeconfig]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+            _, status, usage = os.wait4(process.pid, 0)
+        assert status == 0, line
+        return usage.ru_utime + usage.ru_stime
+
+    status = seconds("status")
+    ratios = {line: seconds(line) / status for line in ON_CALL}
+    print(
+        f"status: {status:.1f} s of CPU",
+        *(f"{line}: {ratio:.2f} times that" for line, ratio in ratios.items()),
+        sep="\n",
+    )
+    return max(ratios.values()) <= 2
+
+
 def main(count=5000):
     with ControlPlane() as cluster:
         install(cluster)
         asyncio.run(furnish(cluster.admin_kubeconfig, count))
+        complete = json.dumps({"status": {"status": "complete", "observedGeneration": 1}})  # the fastest `status`
+        cluster.kubectl("patch", "nodewright", CR_NAME, "--subresource=status", "--type=merge", "-p", complete)
         met = [measure(cluster.admin_kubeconfig, each, count) for each in ("table", "csv", "json", "yaml")]
+        met.append(compare_with_status(cluster.admin_kubeconfig))
     return int(not all(met))
 
 

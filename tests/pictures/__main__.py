@@ -7,7 +7,7 @@ import importlib
 
 from tests.pictures.camera import camera
 
-_KINDS = ("reports", "rollouts", "traces")
+_KINDS = ("overview", "reports", "rollouts", "traces")
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m tests.pictures", description=__doc__)

@@ -28,6 +28,14 @@ _PAGE: Final = """<!doctype html><html lang="en" data-ready="true"><meta charset
 </body></html>"""
 
 
+def draw(camera: Camera, name: str, shown: str, columns: int = COLUMNS) -> None:
+    """Take a picture of text with a terminal's colour codes."""
+    console = Console(record=True, width=columns, file=io.StringIO(), force_terminal=True, color_system="truecolor")
+    console.print(Text.from_ansi(shown), soft_wrap=True)
+    page = console.export_html(theme=_THEME, code_format=_PAGE, inline_styles=True)
+    camera.take(page, name, width=36 + round(8.5 * columns), until="pre")
+
+
 class Terminal:
     """A shell into which one types. A context manager."""
 
@@ -53,10 +61,7 @@ class Terminal:
     def take(self, camera: Camera, name: str) -> None:
         """What is on it now, without the lines that nothing is on."""
         shown = self._tmux("capture-pane", "-t", self._name, "-p", "-e").rstrip().removesuffix("$").rstrip()
-        console = Console(record=True, width=COLUMNS, file=io.StringIO(), force_terminal=True, color_system="truecolor")
-        console.print(Text.from_ansi(shown), soft_wrap=True)
-        page = console.export_html(theme=_THEME, code_format=_PAGE, inline_styles=True)
-        camera.take(page, name, width=716, until="pre")
+        draw(camera, name, shown)
 
     def _tmux(self, *arguments: str) -> str:
         return subprocess.run(["tmux", "-L", "pictures", *arguments], check=True, capture_output=True, text=True).stdout

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from nodewright.api import keys
 from nodewright.api.status import Status
@@ -19,6 +20,7 @@ from nodewright.cli.flags import Output
 from nodewright.cli.progress.watch import STALLED, View
 from nodewright.model.maintenance import Maintenance
 from nodewright.model.objects import Node
+from nodewright.model.reason import Code
 
 
 async def show(session: Session) -> int:
@@ -54,12 +56,13 @@ def _items(
     if found is not None:
         yield from rollouts.node_items(cr, found, demanded, now)
     if pause is not None:
-        yield pause
+        yield replace(pause, nodes=[it.name for it in nodes if keys.cordon_key(cr.name) in it.metadata.annotations])
     elif not any(map(cr.selects, nodes)):
         yield Item(Group.NEXT, cr.name, "NoNodes", "waiting for a node that matches its nodeSelectors")
     elif not cr.object.metadata.deletion_timestamp and any(each.drift_detection for each in cr.spec.packages.values()):
         selected = (OnNode(node, cr.name, cr.spec) for node in nodes if cr.selects(node) and not is_ignored(node))
         complete = [on for on in selected if on.status == Status.COMPLETE]
         yield from inspections.problems(cr, complete, now)
-        if view.message("RolloutStopped") is None:
-            yield from inspections.repairs(cr, complete, policies, now)
+        if view.message("RolloutStopped") is None and all(each.reason != Code.NODES_DOWN for each in demanded):
+            for each in inspections.repairs(cr, complete, policies, now):
+                yield replace(each, message=f"{each.message}; this may wait for your action") if demanded else each

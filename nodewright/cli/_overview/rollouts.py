@@ -15,11 +15,10 @@ from nodewright.cli.explain.held import Held
 from nodewright.cli.progress.watch import View
 from nodewright.model.authors import field_manager
 from nodewright.model.reason import Code
-from nodewright.words import shortened
+from nodewright.words import counted, shortened
 
 _IN_TURN: Final = (Code.BATCH_FULL, Code.EVALUATION, Code.INSPECTING, Code.PULLING, DUE)
 _AT_WORK: Final = (Code.RUNNING, Code.CORDON, Code.DRAIN, Code.AWAITING_REBOOT, Code.VERIFYING, Code.SOAKING, DUE)
-_HALTS: Final = (Code.TOO_MANY_FAILURES, Code.ROLLOUT_STOPPED, Code.BUDGET_USED_UP, Code.APPROVAL_REQUIRED)
 _BLOCKED_SECONDS: Final = 3600
 """A start-up taint or a drain that a budget blocks usually ends by itself before this."""
 
@@ -43,14 +42,15 @@ def demands(cr: Known, view: View, found: Explanation | None) -> list[Item]:
     failed, explain = [each.node for each in held if each.status == Status.ERRORING], f"{PLUGIN} explain {cr.name}"
     if stall := shown.get("Stalled") or shown.get("RolloutStopped"):
         since = seconds_of(stall.last_transition_time)
-        items.append(Item(Group.NEEDS_YOU, cr.name, stall.reason, stall.message, failed, explain, since))
+        causes = (f"{each.node}: {each.text}" for each in held if [each.node] == failed and each.code == stall.reason)
+        items.append(Item(Group.NEEDS_YOU, cr.name, stall.reason, next(causes, stall.message), failed, explain, since))
     elif found and (message := found.conditions.get("Stalled") or found.conditions.get("InvalidSpec")):
         items.append(Item(Group.NEEDS_YOU, cr.name, "Stalled", message, failed, explain))
     elif cr.object.metadata.deletion_timestamp and (pause := pause_of(cr)):
         items.append(Item(Group.NEEDS_YOU, cr.name, "DeletionBlocked", "its uninstall cannot run", (), pause.command))
     if found and found.approval:
         waiting = [each.node for each in held if each.status in (Status.WAITING, Status.PAUSED)]
-        message = f"{_work(cr)} has passed batch {found.approval}; {shortened(waiting, 2) or 'the rest'} would follow"
+        message = f"{_work(cr)} has passed batch {found.approval}; {counted(len(waiting), 'node')} to go"
         since = min((each.since for each in held if each.code == Code.APPROVAL_REQUIRED and each.since), default=None)
         approve = f"{PLUGIN} approve {cr.name}"
         items.append(Item(Group.NEEDS_YOU, cr.name, Code.APPROVAL_REQUIRED.value, message, waiting, approve, since))
@@ -59,12 +59,13 @@ def demands(cr: Known, view: View, found: Explanation | None) -> list[Item]:
 
 def node_items(cr: Known, found: Explanation, demanded: Sequence[Item], now: float) -> Iterator[Item]:
     """Yield an item for each reason of the nodes, except for those that a pause or the `demanded` items explain."""
-    explained = {Code.PAUSED, Code.DISABLED, *(each.reason for each in demanded), *(_HALTS if demanded else ())}
+    explained = {Code.PAUSED, Code.DISABLED, *(each.reason for each in demanded)}
+    is_last = not demanded and all(each.status == Status.BLOCKED for each in found.held)
     named = {node for each in demanded for node in each.nodes}
     groups: dict[tuple[Group, str, float | None], list[Held]] = {}
     for each in found.held:
-        if each.code not in explained and each.node not in named:
-            group = _group(each, now)
+        group = _group(each, now, is_last=is_last)
+        if each.code not in explained and each.node not in named and not (demanded and group is Group.NEXT):
             code = _shared_code(group, each.code)
             groups.setdefault((group, code, each.until if group is Group.NEXT else None), []).append(each)
     for (group, code, until), members in groups.items():
@@ -82,11 +83,12 @@ def node_items(cr: Known, found: Explanation, demanded: Sequence[Item], now: flo
         yield Item(group, cr.name, code, text, nodes, command, since, until)
 
 
-def _group(held: Held, now: float) -> Group:
+def _group(held: Held, now: float, *, is_last: bool) -> Group:
+    """`is_last` means that the rollout has only blocked nodes left."""
     if held.code == Code.IGNORED:
         return Group.PAUSED
-    is_blocked = held.code in (Code.TAINT, Code.DRAIN_BLOCKED) and now - (held.since or now) > _BLOCKED_SECONDS
-    if held.status == Status.ERRORING or is_blocked:
+    is_blocked = held.code == Code.DRAIN_BLOCKED or (held.code == Code.TAINT and is_last)
+    if held.status == Status.ERRORING or (is_blocked and now - (held.since or now) > _BLOCKED_SECONDS):
         return Group.NEEDS_YOU
     return Group.RUNNING if held.status == Status.IN_PROGRESS or held.code == LEAVING else Group.NEXT
 
@@ -101,6 +103,8 @@ def _shared_code(group: Group, code: str) -> str:
 def _when(code: str, text: str, until: float | None) -> str:
     if code == Code.BATCH_FULL:
         return ", as the budget allows"
+    if code == Code.TAINT:
+        return ", after a taint is removed"
     return "" if until and code in (Code.OUTSIDE_WINDOW, Code.FROZEN) else f"; {text}"
 
 

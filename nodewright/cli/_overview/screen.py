@@ -9,6 +9,7 @@ from typing import Final
 from nodewright.cli._overview.item import PLUGIN, Group, Item
 from nodewright.cli.flags import Output
 from nodewright.cli.output.printer import Printer, age, folded, terminal_width, text
+from nodewright.model.reason import Code
 from nodewright.words import counted, shortened
 
 _WIDTH: Final = 100
@@ -45,17 +46,21 @@ def print_screen(printer: Printer, groups: Mapping[Group, Sequence[Item]], names
 
 
 def _merged(items: Sequence[Item]) -> list[Item]:
-    """Return one item for all that the same command ends, as after `pause --all`."""
+    """Return one item for all that the same command ends, as after `pause --all`, and name cordoned nodes."""
     by_command: dict[str, list[Item]] = {}
     for each in items:
         by_command.setdefault(each.command, []).append(each)
     merged = []
     for first, *others in by_command.values():
         names = [each.nodewright for each in (first, *others)]
-        message = first.message if first.nodes else ", ".join(names)
-        merged.append(
-            replace(first, nodewright=counted(len(names), "NodeWright"), message=message) if others else first
-        )
+        label, message = first.nodewright, first.message
+        if others:
+            label = counted(len(names), "NodeWright")
+        if first.reason != Code.IGNORED:
+            cordoned = sorted({node for each in (first, *others) for node in each.nodes})
+            message = shortened(names, 4) if others else message
+            message += f"; still cordoned: {shortened(cordoned, 2)}" if cordoned else ""
+        merged.append(replace(first, nodewright=label, message=message))
     return merged
 
 
@@ -85,8 +90,8 @@ def _sentence(item: Item, now: float) -> str:
     if item.group in (Group.NEEDS_YOU, Group.PAUSED):
         return f"{item.reason}{f' for {age(now - item.since)}' if item.since else ''}: {item.message}"
     when = (
-        f" from {datetime.fromtimestamp(item.at, UTC):%a %Y-%m-%d %H:%M} UTC (in {age(item.at - now)})"
+        f"from {datetime.fromtimestamp(item.at, UTC):%a %d %b %H:%M} UTC (in {age(item.at - now)}) on "
         if item.at
         else ""
     )
-    return f"{shortened(item.nodes, 2)}{when}: {item.message}" if item.nodes else item.message
+    return f"{when}{shortened(item.nodes, 2)}: {item.message}" if item.nodes else item.message

@@ -2,12 +2,12 @@
 
 from typing import Final
 
+from nodewright.api import keys
 from nodewright.api.inspection import DriftMode
 from nodewright.api.instants import parse_instant
 from nodewright.api.nodewright import Package
 from nodewright.cli.cluster.found import OnNode
 from nodewright.cli.cluster.in_force import Gap, current_entry, wanted_version
-from nodewright.cli.progress.past_cordons import completed_at
 from nodewright.engine.node.install_lane import is_complete
 from nodewright.model.inspection import Change
 from nodewright.model.node_history import changes_of
@@ -50,6 +50,7 @@ def _is_at_rest(on: OnNode, name: str, package: Package) -> bool:
 def _changed_at(on: OnNode) -> float | None:
     """Return when stages last ran. Their own checks are the evidence until the first inspection."""
     ran = [each for each in changes_of(on.cr, on.node) if each.ran]
-    return (
-        parse_instant(ran[-1].ended or ran[-1].uncordoned or ran[-1].started) if ran else completed_at(on.cr, on.node)
-    )
+    if ran:
+        return parse_instant(ran[-1].ended or ran[-1].uncordoned or ran[-1].started)
+    own = (each for each in on.node.status.conditions if each.type == keys.not_ready_condition(on.cr))
+    return next((parse_instant(each.last_transition_time or "") for each in own), None)

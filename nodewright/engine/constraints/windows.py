@@ -182,9 +182,7 @@ def _closure(situation: Situation, policies: Sequence[Maintenance], *, disruptiv
         code, text = Code.OUTSIDE_WINDOW, f"disruptive work is waiting for {what} of MaintenancePolicy {names}"
     if opening is not None:
         text += f"; next opening at {rfc3339(opening)}"
-        release = (
-            f"the opening time is reached, or you set the NodeWright's annotation {keys.URGENT_UNTIL} to a future time"
-        )
+        release = f"the opening time is reached, or you run: kubectl nodewright urgent {situation.scope.name} --for 2h"
     elif has_window:
         text += "; a freeze with no end time prevents the next opening"
         release = "you remove that freeze from the policy"

@@ -182,10 +182,17 @@ def with_job(name: str, entry: Entry, stage: Stage, view: JobView, *, begun: boo
         how = last_failure(view.pods)
         text = f"package {name} failed permanently at {stage}{f': {how}' if how else ''}"
         release = f"you rerun the package, change it, or delete Job {view.name}"
-        if stage.is_uninstall:  # without its entry the package would count as uninstalled (INT-15a)
+        if stage is Stage.UNINSTALL:
+            release = f"you rerun the package or delete Job {view.name} to retry the uninstall"
+        elif stage.is_uninstall:  # without its entry the package would count as uninstalled (INT-15a)
             release = f"you delete Job {view.name} to retry the uninstall. A rerun would abandon the uninstall"
         reason = Reason(
-            Code.STAGE_FAILED, text, release, stage=stage.value, job=view.name, rerun=not stage.is_uninstall
+            Code.STAGE_FAILED,
+            text,
+            release,
+            stage=stage.value,
+            job=view.name,
+            rerun=not stage.is_uninstall,
         )
         return facts(Progress.FAILED, reason)
     if view.evidence.verdict is Verdict.RUNNING:

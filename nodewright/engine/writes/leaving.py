@@ -15,6 +15,7 @@ from nodewright.engine.node.interrupt_record import after_leaving
 from nodewright.engine.writes.autoscalers import protection_changes, protects
 from nodewright.engine.writes.change_labels import label_changes
 from nodewright.model import health, node_state, pick
+from nodewright.model._past_reboots import kept_reboots
 from nodewright.model.node_plan import JobDelete, NodeCondition, NodePatch, NodePlan
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Job, Node
@@ -81,6 +82,7 @@ def leave(
         )
         if key in node.metadata.annotations
     }
+    annotations |= kept_reboots(own.cr, node)
     shown = node.metadata.annotations
     if keys.NEW_NODE in shown and not any(key.startswith(keys.STATUS_PREFIX) and key != own.status for key in shown):
         annotations[keys.NEW_NODE] = None  # no NodeWright is left that would notice when the node begins to serve

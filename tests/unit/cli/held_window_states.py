@@ -15,7 +15,12 @@ def _under(**spec) -> Shown:
     return world
 
 
-@state("OutsideWindow", "MaintenancePolicy fleet; next opening at 2025-06-15T22:00:00Z", "urgent-until", DESCRIBE)
+@state(
+    "OutsideWindow",
+    "MaintenancePolicy fleet; next opening at 2025-06-15T22:00:00Z",
+    "kubectl nodewright urgent",
+    DESCRIBE,
+)
 def its_window_is_closed() -> Shown:
     """WIN-8"""
     return _under(windows=[{"start": "22:00", "duration": "1h"}])

@@ -9,9 +9,9 @@ from nodewright.api.crd import maintenance_policy_crd
 from nodewright.model import _past_reboots
 from nodewright.model.times import rfc3339
 from tests.unit.cli.plugin_world import World
-from tests.unit.engine.world import CR_NAME
+from tests.unit.engine.world import CR_NAME, package
 from tests.unit.host.trees import manifest
-from tests.unit.inspection.fleets import HOUR, IF_NEEDED, REPAIR, REPORT, REQUEST, SWAPPINESS, packages
+from tests.unit.inspection.fleets import HOUR, IF_NEEDED, REPAIR, REPORT, REQUEST, SWAPPINESS, Fleet, packages
 from tests.unit.inspection.test_inventory import copied
 
 KURED = {"host": {"rebootWhenRequired": True}, **IF_NEEDED, **REPAIR}
@@ -97,6 +97,19 @@ def test_the_history_of_a_node_has_all_nodewrights_in_time_order_with_causes(fle
         ("a-driver", "driver 2.0.0", 0),
         (CR_NAME, "os 1.0.0: rebootWhenRequired", 1),
     ]
+
+
+def test_the_last_five_reboots_outlast_their_nodewrights(tmp_path):
+    """RBK-2"""
+    world = Fleet(tmp_path, 1)
+    for number in range(8):
+        name, interrupt = f"cr-{number}", {"interrupt": {"type": "reboot"}} if number < 7 else {}
+        world.cr(name, packages={"kernel": package(**interrupt)})
+        world.run()
+        world.delete_cr(name)
+        world.run()
+    kept = [(name, len(each.rebooted)) for name, each in _past_reboots.past_reboots(world.nodes["n1"])]
+    assert (kept, world.crs) == ([(f"cr-{number}", 1) for number in range(2, 7)], {})
 
 
 @pytest.mark.parametrize("text", ["{", "[[1]]", "[" * 5000], ids=len)

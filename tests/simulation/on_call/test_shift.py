@@ -1,0 +1,98 @@
+"""The commands of docs/on-call.md, with the whole operator and the shipped recipes."""
+
+import re
+
+import pytest
+
+from tests.simulation.on_call.shift import begin_shift, plugin
+from tests.simulation.year.cluster import HOUR, MINUTE, story
+from tests.simulation.year.host import Host
+from tests.simulation.year.recipes import UPDATES
+from tests.unit.docs.pages import ROOT
+
+pytestmark = pytest.mark.slow
+PAGE = re.findall(r"^kubectl nodewright ((\w+).*)", (ROOT / "docs/on-call.md").read_text(), re.MULTILINE)
+
+
+async def overview(cluster):
+    groups = (await plugin(cluster, "overview -o json")).json
+    await plugin(cluster, "overview")
+    return {key: {each["nodewright"]: each["reason"] for each in items} for key, items in groups.items() if items}
+
+
+@story(6, start="Sat 21:00")
+async def test_the_manual_answers_each_question_with_one_command(cluster):
+    """CLI-24, CLI-25, CLI-26, DAY-1, DAY-4, RBK-2"""
+    await begin_shift(cluster)
+    node, unused = cluster.nodes[2], {verb for _, verb in PAGE}
+
+    async def run(verb):
+        unused.discard(verb)
+        return await plugin(cluster, next(line for line, it in PAGE if it == verb).replace("gpu-02", node.name))
+
+    screen, before = await run("overview"), await overview(cluster)
+    assert (screen.code, len(screen.out.splitlines()) <= 24, max(map(len, screen.out.splitlines())) <= 100) == (3, 1, 1)
+    assert (list(before["needsYou"]), before["paused"]) == (["sysctls", "gpu-driver"], {"new-nodes": "Paused"})
+    assert before["next"]["security-updates"] == "RepairDue"
+    assert cluster.out[0].name in (await run("explain")).out
+    assert "osUpdates[linux-image]" in (await run("history")).out
+    listed = await run("inventory")
+    assert (listed.code, "Drifted" in listed.out, "new-nodes is paused" in listed.err) == (1, True, True)
+
+    await run("pause")
+    await cluster.wait(MINUTE)
+    assert len((await overview(cluster))["paused"]) == 5
+    await run("resume")
+    await cluster.wait(10 * MINUTE)
+    assert await overview(cluster) == before
+
+    reboots = cluster.reboots
+    waiting = await plugin(cluster, f"reboot {node.name} --timeout 5m")
+    assert (waiting.code, "saturday-nights" in waiting.err.partition("[y/N]")[0]) == (4, True)
+    assert ((await run("reboot")).code, cluster.reboots - reboots, node.serves) == (0, 1, True)
+    assert "reboot" not in cluster.journal.now.crs
+    assert "reboot --now: GPU hangs; requested by" in (await run("history")).out.splitlines()[-1]
+
+    await run("approve")
+    await run("urgent")
+    await cluster.wait(3 * MINUTE)
+    after = await overview(cluster)
+    assert (list(after["needsYou"]), list(after["running"]), unused) == (["sysctls"], ["security-updates"], set())
+
+
+@story(6)
+async def test_nodes_that_are_down_after_their_change_need_a_person_in_every_view(cluster):
+    """CLI-24, CLI-25, DAY-5"""
+    await cluster.running(UPDATES)
+    cluster.on("patched", Host.stop, after=15 * MINUTE)
+    cluster.publish_kernel()
+    await cluster.until("Sun 01:00")
+    for verb in ("pause", "resume"):
+        await plugin(cluster, f"{verb} --all")
+        await cluster.wait(10 * MINUTE)
+    assert list(await overview(cluster)) == ["needsYou"]
+    assert cluster.out[0].name in (await plugin(cluster, "explain security-updates")).out
+    assert (await plugin(cluster, "watch --exit-on-stall --timeout 1m")).code == 3
+
+
+@story(3)
+async def test_a_mirror_that_stays_down_needs_a_person(cluster):
+    """CLI-24"""
+    cluster.mirror_is_down = True
+    await cluster.apply(UPDATES)
+    await cluster.until("Sun 03:00")
+    assert (await overview(cluster))["needsYou"] == {"security-updates": "InspectionFailed"}
+    assert "mirror.example" in (await plugin(cluster, "explain security-updates")).out
+
+
+@story(6)
+async def test_the_plan_of_the_update_recipe_has_the_reboots_that_are_due(cluster):
+    """CLI-11"""
+    await cluster.running(UPDATES)
+    await cluster.until("Sun 12:00")
+    for host in cluster.nodes[:3]:
+        host.request_reboot()
+    await cluster.wait(25 * HOUR)
+    shown = (await plugin(cluster, f"plan -f {ROOT}/deploy/samples/{UPDATES}.yaml")).out
+    for text in ("3 nodes in 3 batches, 3 already complete", "one reboot per node", "opening at 2027-01-16T22:00:00Z"):
+        assert text in shown
