@@ -24,8 +24,9 @@ def begin_repairs(sight: Sight, cr: str, spec: NodeWrightSpec) -> dict[str, list
             if changes := due_changes(on, name, package):
                 entry, stage = entries[f"{name}|{package.version}"], Stage.CONFIG if package.host else Stage.APPLY
                 entry = sent_back(entry, stage, package, generation=entry.generation)
+                interrupts = needs_interrupt(package, changes)
                 reopened[entry.key] = replace(
-                    entry, repair_except=(), interrupt_pending=needs_interrupt(package, changes)
+                    entry, repair_except=(), interrupt_needed=interrupts, interrupt_pending=interrupts
                 )
                 due.setdefault(node.name, []).extend(each.item for each in changes)
         if reopened:

@@ -10,8 +10,9 @@ from dataclasses import replace
 from typing import Final
 
 from nodewright.api import keys
+from nodewright.api.inspection import DriftMode
 from nodewright.api.inspection_validation import jobs_per_day
-from nodewright.api.nodewright import NodeWrightSpec
+from nodewright.api.nodewright import NodeWrightSpec, Package
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.cluster.view import Sight
 from nodewright.cli.failure import CommandFailed
@@ -24,6 +25,7 @@ from nodewright.cli.preview.package_steps import steps_of
 from nodewright.cli.preview.plan_text import print_foreseen
 from nodewright.cli.preview.rollback_steps import effect_on_rollback
 from nodewright.manifests.reader import Document
+from nodewright.model._routine import installs_updates
 from nodewright.model.maintenance import nodes_that_go_together
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.pick import NEW_NODES
@@ -92,8 +94,12 @@ def foresee(sight: Sight, document: Document, passes: int = MOST_PASSES) -> Fore
     selected = sum(cr.spec.node_selector_matcher(node.metadata.labels) for node in sight.stores.nodes.values())
     found.inspections_per_day = jobs_per_day(cr.spec, selected)
     spec = cr.spec
-    if found.pre_pulls or found.if_needed or any(each.drift_detection for each in cr.spec.packages.values()):
-        spec = _only_stages(cr.spec)
+    if (
+        found.pre_pulls
+        or found.if_needed
+        or any(each.drift_detection or installs_updates(each) for each in cr.spec.packages.values())
+    ):
+        spec = _only_stages(cr.spec, has_repairs=bool(due))
     if spec.new_node_budget is not None:  # a plan adds no taint, so no node may wait for one
         spec = spec.model_copy(update={"auto_taint_new_nodes": False})
     outcomes: Mapping[str, NodeOutcome] = {}
@@ -141,11 +147,22 @@ def _written(cr: CR) -> NodeWrightSpec | None:
     return cr.spec if cr.rollback is None else cr.rollback.written
 
 
-def _only_stages(spec: NodeWrightSpec) -> NodeWrightSpec:
+def _only_stages(spec: NodeWrightSpec, *, has_repairs: bool) -> NodeWrightSpec:
     """Return the spec as if every pull succeeded, every node needed its interrupt, and none drifted."""
-    uninspected = {"interrupt_policy": None, "drift_detection": None}
-    packages = {name: package.model_copy(update=uninspected) for name, package in spec.packages.items()}
+    packages = {name: _uninspected(package, has_repairs=has_repairs) for name, package in spec.packages.items()}
     return spec.model_copy(update={"pre_pull_images": False, "packages": packages})
+
+
+def _uninspected(package: Package, *, has_repairs: bool) -> Package:
+    """Return the package without what waits for an inspection. Repairs keep their results, which decide their order."""
+    drift, host = package.drift_detection if has_repairs else None, package.host
+    return package.model_copy(
+        update={
+            "interrupt_policy": None,
+            "drift_detection": drift and drift.model_copy(update={"mode": DriftMode.REPORT}),
+            "host": host and host.model_copy(update={"os_updates": None, "declaration": host.declaration}),
+        }
+    )
 
 
 def _is_complete(cr: str, outcome: NodeOutcome) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from tests.simulation.on_call.shift import begin_shift, plugin
 from tests.simulation.year.cluster import HOUR, MINUTE, story
 from tests.simulation.year.host import Host
-from tests.simulation.year.recipes import UPDATES
+from tests.simulation.year.recipes import DRIVER, UPDATES
 from tests.unit.docs.pages import ROOT
 
 pytestmark = pytest.mark.slow
@@ -87,12 +87,15 @@ async def test_a_mirror_that_stays_down_needs_a_person(cluster):
 
 @story(6)
 async def test_the_plan_of_the_update_recipe_has_the_reboots_that_are_due(cluster):
-    """CLI-11"""
+    """CLI-11, DAY-3: a driver that waits for its window does not hold them."""
+    command = f"plan -f {ROOT}/deploy/samples/{UPDATES}.yaml"
+    assert "6 nodes in 6 batches" in (await plugin(cluster, command)).out
     await cluster.running(UPDATES)
     await cluster.until("Sun 12:00")
+    await cluster.apply(DRIVER)
     for host in cluster.nodes[:3]:
         host.request_reboot()
     await cluster.wait(25 * HOUR)
-    shown = (await plugin(cluster, f"plan -f {ROOT}/deploy/samples/{UPDATES}.yaml")).out
+    shown = (await plugin(cluster, command)).out
     for text in ("3 nodes in 3 batches, 3 already complete", "one reboot per node", "opening at 2027-01-16T22:00:00Z"):
         assert text in shown
