@@ -110,6 +110,7 @@ class Engine:
             rollout=batches.common.rollout,
             exceeded=self._cache.ledger.exceeded(),
             downs=too_many_down(context, nodes.facts, down) if review is None else review.downs,
+            rivals=context.rivals,
         )
         holds = apply_constraints(situation)
 

@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 from nodewright.api.deployment_policy import DeploymentPolicySpec
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.shape import Fault
+from nodewright.model._routine import has_rounds
 from nodewright.model.allowances import Allowances, no_allowances
 from nodewright.model.checked_pods import CheckedPods, no_checked_pods
 from nodewright.model.demand import Rivals
@@ -50,6 +51,11 @@ class CR:
     """If set, `spec` has the packages of the rollback's target (RBK-3)."""
     withdrawn: Withdrawn = field(default_factory=dict)
     """The withdrawn forms of each package, whose interrupts are needed to undo them (RBK-4)."""
+    recurs: bool = field(init=False, default=False)
+    """The spec has recurring work. Every reconcile reads this of every NodeWright (DAY-3)."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "recurs", self.spec is not None and has_rounds(self.spec))
 
     @property
     def name(self) -> str:

@@ -15,13 +15,15 @@ class Obstacle(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     owner: str = ""
 
 
-class DeferredDrain(msgspec.Struct, frozen=True, gc=False):
+class DeferredDrain(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The last of `count` timeouts under the `drainConfig` that has the checksum `config` (DRN-4)."""
 
     time: str
     count: int
     config: int
     obstacles: tuple[Obstacle, ...]
+    timed: bool = False
+    """An early retry has timed out, as when a budget recovers only while the node serves. Only the timer counts now."""
 
 
 class Wait(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):

@@ -56,6 +56,7 @@ def _forms(
 ) -> Iterator[tuple[str, Package]]:
     if rollback is not None:
         yield from ((name, each) for name, each in spec.packages.items() if name in rollback.request.packages)
+    yield from _with_removed_items(spec, revisions)
     if not (suspects := [each for each in revisions if not each.record.good or _is_source(each, request)]):
         return
     written = packages_of(spec)
@@ -73,6 +74,18 @@ def _forms(
         ]
         parsed = parse_nodewright_spec({"packages": {name: packages[name] for name in sorted(names)}}) if names else []
         yield from () if isinstance(parsed, list) else parsed.packages.items()
+
+
+def _with_removed_items(spec: NodeWrightSpec, revisions: Sequence[Revision]) -> Iterator[tuple[str, Package]]:
+    """Yield the earlier forms whose kernel arguments or kubelet fields an edit has removed, with their interrupt."""
+    hosts = {name: each.host for name, each in spec.packages.items() if each.host is not None}
+    for revision in (each for each in revisions if hosts and not each.problem):
+        for name, form in revision.packages().items():
+            if name not in hosts or not isinstance(host := form.get("host"), Mapping):
+                continue
+            if any(host.get(kind) and kind not in hosts[name].declaration for kind in ("kernelArguments", "kubelet")):
+                parsed = parse_nodewright_spec({"packages": {name: form}})
+                yield from () if isinstance(parsed, list) else parsed.packages.items()
 
 
 def _is_source(revision: Revision, request: Request | None) -> bool:

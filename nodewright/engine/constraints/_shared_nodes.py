@@ -1,6 +1,6 @@
 """Keeps work that does not follow the order of priorities from sharing a node: uninstalls (CHG-12) and rounds (DAY-3).
 
-Two NodeWrights cannot both start on a node, because each one's patch tests the other's status (`rivals_of`).
+Two NodeWrights cannot both start on a node, because each one's patch tests the other's status (`_rivals`).
 """
 
 from collections.abc import Iterator
@@ -10,7 +10,6 @@ from nodewright.engine.constraints.interface import Hold, Situation
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.disruption.disruptive import is_disruptive
 from nodewright.engine.node.facts import NodeFacts
-from nodewright.engine.rollout._rivals import rivals_of
 from nodewright.engine.rollout.predecessors import (
     _reason_on,
     _works_on,
@@ -31,7 +30,7 @@ _POLL_SECONDS: Final = 5.0
 
 def hold_stages(situation: Situation) -> Hold | None:
     """Start no stage beside a running stage of another NodeWright, if either of the two is being deleted."""
-    rivals = [cr for cr in rivals_of(situation.snapshot) if situation.scope.deleting or is_deleting(cr)]
+    rivals = [cr for cr in situation.rivals if situation.scope.deleting or is_deleting(cr)]
     held = {}
     for cr in rivals:
         for node in _unfinished(situation):
@@ -45,7 +44,7 @@ def hold_starts(situation: Situation) -> Hold | None:
     """Select no node on which such work is in progress, and let a pending uninstall go before a first install."""
     held = {}
     is_urgent = urgent_until(situation.snapshot.cr, situation.now) is not None
-    for cr in rivals_of(situation.snapshot):
+    for cr in situation.rivals:
         for node in _unfinished(situation):
             if _is_in_the_way(situation, cr, node):
                 held[node.name] = _working(cr, node)

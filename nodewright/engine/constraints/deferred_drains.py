@@ -24,8 +24,6 @@ from nodewright.words import counted, shortened
 
 _SHOWN: Final = 5
 _TERMINATION_SLACK: Final = 300.0
-_MOST_EARLY_RETRIES: Final = 2
-"""A budget may recover only because the node serves again, so only the first pauses end early."""
 
 
 def hold(situation: Situation) -> Hold | None:
@@ -42,9 +40,11 @@ def hold(situation: Situation) -> Hold | None:
             continue
         watched.add(name)
         pods = [each.pod for each in latest.obstacles] if latest else deferred.still_blocking(record, name, snapshot)
-        if not (pods or latest) and record.count <= _MOST_EARLY_RETRIES:
-            continue
+        if not (pods or latest or record.timed):
+            continue  # its obstacles are gone, so it need not wait for the timer
+        gone_by = _gone_by(snapshot, name, pods)  # a cordon does not hurry a terminating pod
         retry_at = deferred.paused_until(record, scope.spec.drain_config.timeout_seconds or 0.0)
+        retry_at = max(retry_at, gone_by + _TERMINATION_SLACK)
         reason = _blocked(scope, name, pods, retry_at) if pods else _paused(scope, name, record)
         if latest is not None:
             held[name] = returned[name] = reason
@@ -53,9 +53,9 @@ def hold(situation: Situation) -> Hold | None:
             deadlines.append(retry_at)
         else:
             retried[name] = reason
-        if record.count == 1 and situation.now < (end := _gone_by(snapshot, name, pods)):
+        if record.count == 1 and situation.now < gone_by:
             hopeful.add(name)
-            deadlines.append(end)
+            deadlines.append(gone_by)
         elif snapshot.objects.workload_pods(name) is None or _may_need_no_drain(node):  # a new leader lists them first
             hopeful.add(name)
     conditions = [_condition("Waiting", held)] if held else []
@@ -102,11 +102,12 @@ def _blocked(scope: Scope, node: str, pods: Sequence[BlockingPod], retry_at: flo
         f"{it.key}: {it.message}" for it in pods[:_SHOWN]
     )
     budgets = tuple(sorted({pod.budget for pod in pods if pod.budget}))
-    release = f"a retry from {rfc3339(retry_at)} on succeeds: the pods leave the node"
+    release = "the pods leave the node"
     if any(pod.reason in (FAILED, MAY_NOT_REPLACE) for pod in pods):
         release += f", or you fix the cause and run: {_retry(scope, node)}"
     elif budgets:
         release += ", or their PodDisruptionBudget allows the eviction"
+    release = f"a retry succeeds (the next is due at {rfc3339(retry_at)}), {release}"
     return Reason(Code.DRAIN_DEFERRED, text, release, budgets=budgets)
 
 

@@ -21,7 +21,7 @@ from nodewright.model.deferrals import Deferrals
 from nodewright.model.hooks import HookCall
 from nodewright.model.pick import is_unfinished
 from nodewright.model.reason import Reason
-from nodewright.model.snapshot import Snapshot
+from nodewright.model.snapshot import CR, Snapshot
 
 
 class HoldCondition(NamedTuple):
@@ -152,6 +152,8 @@ class Situation:
     """The MaintenancePolicies that are over their limit, each with that limit and its unavailable nodes."""
     downs: Downs | None = None
     """Set while too many nodes are down after their change (UNA-10)."""
+    rivals: Sequence[CR] = ()
+    """The NodeWrights that priorities alone do not keep apart from this one on a node."""
 
     def candidates(self) -> Sequence[NodeFacts]:
         """Return the nodes that will start now, in order, unless this constraint or a later one blocks them.

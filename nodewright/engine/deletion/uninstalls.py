@@ -62,7 +62,9 @@ def plan_uninstalls(
     nodes = look_at_nodes(context, cache)
     batches = _unstoppable(read_batches(context, cache, nodes, caches.ledger))
 
-    holds = apply_constraints(Situation(cache.scope, snapshot, now, nodes.facts, nodes.gates, batches.candidates))
+    holds = apply_constraints(
+        Situation(cache.scope, snapshot, now, nodes.facts, nodes.gates, batches.candidates, rivals=context.rivals)
+    )
     decided = batches.form(holds)
     holds = with_shortages(holds, decided.shortages, cr, now)
 

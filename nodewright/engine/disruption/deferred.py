@@ -55,8 +55,11 @@ def record(scope: Scope, node: Node, snapshot: Snapshot, left: Iterable[Blocking
         Obstacle(structs.replace(it, message=shorten(it.message)), pods[it.key].uid, owner_uid(pods[it.key]))
         for it in causes[:_PODS_KEPT]
     )
-    before = stored(scope, node)
-    return DeferredDrain(rfc3339(time), before.count + 1 if before else 1, _checksum(scope), obstacles)
+    if (before := stored(scope, node)) is None:
+        return DeferredDrain(rfc3339(time), 1, _checksum(scope), obstacles)
+    timeout = scope.spec.drain_config.timeout_seconds or 0.0
+    was_early = time - timeout < paused_until(before, timeout)
+    return DeferredDrain(rfc3339(time), before.count + 1, _checksum(scope), obstacles, before.timed or was_early)
 
 
 def paused_until(drain: DeferredDrain, timeout: float = 0.0) -> float:

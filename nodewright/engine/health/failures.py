@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.engine.health.removals import (
+    _was_replaced,
     has_failed_by_removal,
     has_vanished,
     may_vanish,
@@ -101,6 +102,7 @@ def has_failed_at(revision: str, node: NodeFacts) -> bool:
 def _with_start(context: Context, record: HealthRecord, node: NodeFacts, entry: UnprovenNode) -> UnprovenNode:
     health = context.scope.spec.health
     late = record.completed and (node.node.metadata.creation_timestamp or "") >= record.completed_at
+    late = late and not record.round  # it gets today's updates, which the earlier nodes have not tried
     late = late and not any(each.ran and each.ended for each in changes_of(context.cr.name, node.node))
     late = late and not any(each.rerun_id for each in node.entries.values())
     is_needed = late or (health is not None and health.max_failed_percent > 0)
@@ -176,7 +178,7 @@ def _with_deleted(context: Context, record: HealthRecord, facts: Facts) -> tuple
             entry = UnprovenNode(failed.name, machine=failed.machine, origin=failed.origin)
         elif (entry := record.unproven[uid]).withdrawn and context.scope.rolls_back:
             pass
-        elif not entry.noticed and was_already_leaving(context, uid):
+        elif not entry.noticed and (was_already_leaving(context, uid) or _was_replaced(context, uid)):
             lost.append(entry)
         elif has_failed_by_removal(context, uid, entry) or (
             (vanished := has_vanished(context, uid, entry)) and not may_vanish(context, record, facts.values())

@@ -1,10 +1,11 @@
 """Decides whether the rollout is halted or needs an approval, and updates its health record (HLT-7 to HLT-9)."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.api.health import Health
 from nodewright.engine.health import _evidence
 from nodewright.engine.health._controls import with_controls
 from nodewright.engine.health._down import with_downs
@@ -14,9 +15,11 @@ from nodewright.engine.health.failures import carried_over, with_failures
 from nodewright.engine.health.phases import Checked
 from nodewright.engine.health.removals import has_lost_too_many
 from nodewright.engine.health.tolerance import for_content, in_round, tolerated_nodes, with_completion, with_halt
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.cohorts import Cohorts
 from nodewright.engine.rollout.compartments import Layout
-from nodewright.engine.rollout.review import Review
+from nodewright.engine.rollout.review import Review, is_present
 from nodewright.engine.writes.context import Context
 from nodewright.model import health_record
 from nodewright.model.health_record import HealthRecord, stored_record
@@ -54,7 +57,7 @@ def review_rollout(
         record = replace(record, approval=0, request="")
         if context.content not in ("", record.content) and not health.approve_after:
             record = replace(record, content=context.content, batches={}, approved={})
-    record = with_halt(health, record, checked, cohorts)
+    record = with_halt(_for_rollback(context, health, record, facts), record, checked, cohorts)
     if has_lost_too_many(context, record, layout):
         record = replace(record, halted=True, provisional=False)
     record = with_controls(context, health, with_completion(record, cohorts), facts, cohorts)
@@ -73,6 +76,16 @@ def review_rollout(
     return Review(
         record, is_stored, unapproved, checked.unknown, writes, tolerated_nodes(record, checked), suspect, downs
     )
+
+
+def _for_rollback(context: Context, health: Health, record: HealthRecord, facts: Mapping[str, NodeFacts]) -> Health:
+    """Let a rollback to a good revision pass one dead node. A halt would keep the withdrawn change (RBK-5)."""
+    rollback = context.scope.rollback
+    if rollback is None or not rollback.is_whole or rollback.request.resumes:
+        return health
+    if all(is_present(uid, it, facts) and is_ready(facts[it.name].node) for uid, it in record.counted.items()):
+        return health
+    return health.model_copy(update={"max_failed": health.max_failed + 1})
 
 
 def _write(context: Context, record: HealthRecord) -> ConfigMapWrite:

@@ -24,4 +24,6 @@ def is_in_a_round(scope: Scope, node: NodeFacts) -> bool:
 
 def has_joined(cr: str, node: NodeFacts) -> bool:
     """Whether the NodeWright has yet to finish its first change of the node."""
+    if any(each.is_repair for each in node.entries.values()):
+        return False
     return not any(each.ended and each.outcome in ("Complete", "Accepted") for each in changes_of(cr, node.node))

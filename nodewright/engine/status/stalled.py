@@ -56,7 +56,7 @@ def _immediate_stalls(result: PassResult, stopped: str) -> Iterator[Wanted | Non
         yield _advising(Code.ROLLOUT_STOPPED, stopped)
     if result.mode is not Mode.RUN:
         return
-    yield _budget_used_up(result) or _blocked_nodes(result)
+    yield _budget_used_up(result) or _blocked_nodes(result) or _beyond_rollback(result)
     yield _endless_drains(result) or _without_room(result)
 
 
@@ -169,6 +169,17 @@ def _blocked_nodes(result: PassResult) -> Wanted | None:
     text = f"the change cannot finish on {first_names(list(blocked), 'node')}, which the budget counts ({first.text})"
     release = f"unblocks when {first.release}, or you {RULES[Code.TAINT].advice}"
     return Wanted("Stalled", f"{text}; {release}", first.code.value)
+
+
+def _beyond_rollback(result: PassResult) -> Wanted | None:
+    """Return `Stalled` if a rollback stands still, and a node with the withdrawn change is down (RBK-5)."""
+    if not result.scope.rolls_back:
+        return None
+    if result.outcomes.statuses[Status.IN_PROGRESS] and stalled_reason(result.cr) != Code.UNRESPONSIVE:
+        return None
+    dead = [name for name, node in result.facts.items() if node.unproven and gives_up_at(node, result.scope.settings)]
+    text = f"the rollback cannot reach {first_names(dead, 'node')}: not Ready"
+    return _advising(Code.UNRESPONSIVE, text) if dead else None
 
 
 def _endless_drains(result: PassResult) -> Wanted | None:

@@ -20,6 +20,7 @@ from nodewright.engine.writes.package_configmaps import ConfigMaps
 from nodewright.model.outcome import Mode, NodeOutcomes
 from nodewright.model.plan import StatusDraft
 from nodewright.model.reason import Code
+from nodewright.model.snapshot import stalled_reason
 
 
 def status_draft(result: PassResult, *, urgent: bool, at_once: bool = False) -> StatusDraft:
@@ -44,7 +45,7 @@ def _all_complete(facts: Mapping[str, NodeFacts]) -> bool:
 def _statuses(context: Context, facts: Mapping[str, NodeFacts], outcomes: NodeOutcomes) -> Collection[Status]:
     """Return the statuses that decide the NodeWright's. A node that joins recurring work is only due (DAY-3)."""
     cr = context.cr
-    if cr.published.get("readyGeneration") != cr.meta.generation or context.scope.deleting:
+    if cr.published.get("readyGeneration") != cr.meta.generation or context.scope.deleting or stalled_reason(cr):
         return +outcomes.statuses
     left = ((facts[name], each.status) for name, each in outcomes.items() if each.status is not Status.COMPLETE)
     return {

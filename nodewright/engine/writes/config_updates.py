@@ -24,7 +24,6 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.owed import is_through
 from nodewright.engine.node.progress import Progress
 from nodewright.engine.node.unresponsive import is_silent
-from nodewright.engine.status.conditions import condition_of
 from nodewright.model.health_record import stored_record
 from nodewright.model.node_state import Entry, Stage, State
 from nodewright.model.objects import ConfigMap, owner_uid
@@ -198,7 +197,8 @@ def _needs_fix(scope: Scope, snapshot: Snapshot, facts: Mapping[str, NodeFacts])
 
     That is so if a health check has failed, the rollout is halted, a batch waits for an approval, or nodes are down.
     """
-    if condition_of(snapshot.cr.published, "Waiting").get("reason") == Code.NODES_DOWN:
+    shown = snapshot.cr.published.get("conditions")
+    if isinstance(shown, list) and any(isinstance(it, Mapping) and it.get("reason") == Code.NODES_DOWN for it in shown):
         return True
     if scope.spec.health is None:
         return False

@@ -1,12 +1,13 @@
 """The inputs that are common to the plans of all nodes in one reconcile."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from nodewright.api import keys
 from nodewright.engine.constraints import pause
 from nodewright.engine.disruption.runtime_required import RuntimeRequired
 from nodewright.engine.node.cr_scope import Scope
+from nodewright.engine.rollout._rivals import rivals_of
 from nodewright.engine.rollout.predecessors import is_disabled, is_paused, suspends_jobs
 from nodewright.engine.rollout.revision import content_of, package_digests, revision_of
 from nodewright.model.outcome import Mode
@@ -34,6 +35,7 @@ class Context:
     """Each package's part of the revision. Set only with `health`."""
     content: str = ""
     """The digest of images and environments. Set only with `health`."""
+    rivals: Sequence[CR] = ()
 
     @staticmethod
     def of(
@@ -52,7 +54,19 @@ class Context:
         content = content_of(scope.spec) if health else ""
         hold = pause.reason_of(cr)
         return Context(
-            scope, cr, snapshot, mode, now, hold, suspends_jobs(cr), taints, old_configs, revision, digests, content
+            scope,
+            cr,
+            snapshot,
+            mode,
+            now,
+            hold,
+            suspends_jobs(cr),
+            taints,
+            old_configs,
+            revision,
+            digests,
+            content,
+            rivals_of(snapshot),
         )
 
 

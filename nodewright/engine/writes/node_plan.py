@@ -224,7 +224,7 @@ def _patch(
     if node.annotations.get(own.status) != status.value:
         annotations[own.status] = status.value
         if status is Status.IN_PROGRESS:
-            annotations |= rival_statuses(context.snapshot, facts.node)
+            annotations |= rival_statuses(context.rivals, facts.node)
     if node.labels.get(own.status) != status.value:
         labels[own.status] = status.value
     unschedulable = None

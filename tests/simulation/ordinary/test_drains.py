@@ -91,7 +91,7 @@ async def test_a_deferred_node_serves_until_its_pod_can_leave(fleet, spec):
         fleet.hand.ask("DELETE", f"/api/v1/namespaces/default/pods/{pod}")
     await asyncio.sleep(30 * MINUTE)
     assert [each.status for each in fleet.machines] == ["waiting", "complete", "complete"]
-    assert (all(serving(fleet)), len(returns), fleet.raised["Stalled"]) == (True, 1, 1)
+    assert (all(serving(fleet)), len(returns), fleet.raised["Stalled"]) == (True, 4, 1), "pauses of 1, 10, 20 minutes"
     assert "default/one-0" in fleet.conditions["Stalled"]["message"]
     assert (await fleet.explain(fleet.machines[0]))["reason"] == fleet.reason("Stalled") == "DrainDeferred"
     apps.remove_budget("one")

@@ -532,3 +532,39 @@ def test_diff_names_the_target_that_follows_the_uninstall_of_a_rollback():
     (shown,) = plugin.run("diff -f - -o json", stdin=manifest(plugin)).json
     stages = {stage for step in shown["steps"] if "a" in step["nodes"] for stage in step["stages"]}
     assert stages >= {"uninstall", "apply", "config"}
+
+
+@pytest.mark.parametrize(
+    ("kind", "item", "interrupts"), [("kubelet", {"maxPods": 50}, "abc"), ("sysfs", {"/sys/a": 1}, "")]
+)
+def test_an_edit_that_removes_an_item_with_its_interrupt_keeps_one_that_the_undo_needs(kind, item, interrupts):
+    """RBK-4."""
+    world, rest = Fleet(), {"sysctls": {"vm.swappiness": 1}}
+    first = {"host": {kind: item, **rest}, "interrupt": {"type": "service", "services": ["kubelet"]}}
+    for fields, wanted in (
+        (first, "abc"),
+        ({"host": rest}, interrupts),
+        ({"host": {"sysctls": {"vm.swappiness": 2}}}, ""),
+    ):
+        world.started.clear()
+        world.cr(packages={"os": {"version": "1.0.0", **fields}}, interruptionBudget={"count": 1})
+        world.run()
+        assert (world.ran(":interrupt"), world.says("Ready")) == (wanted, "NodesConverged")
+
+
+@pytest.mark.parametrize("way_out", ["rollback", "timeout"])
+def test_a_rollback_gets_past_nodes_that_are_down_and_an_edit_that_runs_nothing_does_not(way_out):
+    """UNA-10."""
+    world = installed()
+    world.plain("2.0.0")
+    for name in "ab":
+        world.boot(name, "old", ready="Unknown")
+        world.taint(name, ("node.kubernetes.io/unreachable", "NoSchedule"))
+    world.wait(400)
+    assert world.says("Stalled") == "NodesDownAfterChange"
+    if way_out == "rollback":
+        world.rollback()
+        assert world.ran("1.0.0:apply") == "c"
+    else:
+        world.plain("2.0.0", pkg={"interrupt": {"type": "noop"}, "stageTimeout": "2h"})
+        assert world.says("Stalled") == "NodesDownAfterChange"

@@ -1,0 +1,129 @@
+"""What recurring work waits for, and what it does in an outage of a package source (DAY-3, DAY-6)."""
+
+import pytest
+
+from nodewright.model.objects import ContainerState, ContainerStatus, ContainerTerminated
+from tests.unit.engine.health_world import HealthWorld
+from tests.unit.engine.world import package
+from tests.unit.inspection.fleets import HOUR, IF_NEEDED, REPAIR, SYSCTL, Fleet, packages
+from tests.unit.inspection.test_rounds import WEEK, patched  # noqa: F401
+
+UPDATES = {"osUpdates": {}}
+
+
+class Scripted(Fleet, HealthWorld):
+    """Hosts in `due` have an update. `outages` counts the stages that will meet one."""
+
+    def __init__(self, folder, nodes=1):
+        self.due, self.is_up, self.outages = set(), True, 0
+        super().__init__(folder, nodes)
+
+    def apply_updates(self, fields=IF_NEEDED | REPAIR, **spec):
+        self.cr(packages=packages(UPDATES, **fields), interruptionBudget={"count": 1}, **spec)
+        self.wait(100)
+
+    def _agent(self, pod, container):
+        node, mode, code, message = pod["nodeName"], container["args"][0], 0, ""
+        if mode == "inspect" and not self.is_up:
+            code, message = 2, '{"result":"unknown","message":"the mirror is down"}'
+        elif mode == "inspect" and node in self.due:
+            code, message = 1, '{"result":"differs","changes":[{"item":"osUpdates[libc]","interrupt":true}]}'
+        elif mode == "config" and self.outages:
+            code, self.outages = 69, self.outages - 1
+        elif mode == "config":
+            self.due.discard(node)
+        end = ContainerTerminated(exit_code=code, message=message)
+        return ContainerStatus(name=container["name"], state=ContainerState(terminated=end))
+
+    def _end(self, job, **statuses):
+        if steps := statuses.get("init_container_statuses"):
+            copy = ContainerStatus("init", state=ContainerState(terminated=ContainerTerminated()))
+            statuses = {"init_container_statuses": (copy, *steps)}
+        super()._end(job, **statuses)
+
+
+@pytest.mark.parametrize("fields", [IF_NEEDED | REPAIR, {"interrupt": {"type": "reboot"}}])
+def test_a_first_rollout_drains_no_node_while_its_inspection_is_unknown(tmp_path, fields):
+    """DAY-6."""
+    world = Scripted(tmp_path)
+    world.due, world.is_up = {"n1"}, False
+    world.apply_updates(fields)
+    world.wait(HOUR - 200)
+    assert (world.cordons, world.reason("Waiting"), world.reason("Stalled")) == ({}, "InspectionFailed", None)
+    world.wait(HOUR)
+    assert (world.reason("Stalled"), len(world.inspections) < 15) == ("InspectionFailed", True)
+    assert "the mirror is down" in world.condition("Stalled")["message"]
+    world.is_up = True
+    world.wait(1900)
+    assert (world.reason("Ready"), world.boots) == ("NodesConverged", {"n1": 1})
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.parametrize(("outages", "stalled"), [(3, None), (4, "TooManyFailures")])
+def test_a_stage_that_meets_an_outage_is_no_failure_three_times_in_a_row(tmp_path, is_first, outages, stalled):
+    """DAY-6."""
+    world = Scripted(tmp_path)
+    if not is_first:
+        world.apply_updates(health={})
+    world.due, world.outages = {"n1"}, outages
+    world.apply_updates(health={})
+    world.wait(2 * HOUR)
+    assert (world.cordons, world.reason("Stalled"), bool(world.due)) == ({"n1": 4}, stalled, bool(stalled))
+
+
+@pytest.mark.parametrize("state", ["idle", "paused", "all", "working", "cordoned"])
+def test_only_a_predecessor_that_is_not_idle_holds_a_round(tmp_path, state):
+    """DAY-3."""
+    world = Scripted(tmp_path)
+    world.apply_updates()
+    world.outcomes["n1:driver-1.0.0:apply"] = "fail" if state == "cordoned" else "hang"
+    driver = package(interrupt={"type": "noop"}) if state == "cordoned" else package()
+    budget, order = {"count": int(state in ("working", "cordoned"))}, "all" if state == "all" else "node"
+    world.cr("driver", packages={"driver": driver}, priority=1, interruptionBudget=budget, sequencing=order)
+    world.order("driver", pause=str(state == "paused").lower())
+    world.due = {"n1"}
+    world.inspect_now()
+    world.wait(30)
+    assert world.boots == ({"n1": 1} if state == "idle" else {})
+
+
+def test_an_idle_predecessor_holds_a_first_rollout_of_recurring_work(tmp_path):
+    """DAY-3, ROL-17."""
+    world = Scripted(tmp_path)
+    world.cr("driver", packages={"driver": package()}, priority=1, interruptionBudget={"count": 0})
+    world.apply_updates()
+    assert world.plan().outcomes["n1"].reason.code == "Predecessor"
+
+
+def test_a_node_that_joins_leaves_ready_alone_until_the_next_generation(tmp_path):
+    """DAY-3."""
+    world, pool = Scripted(tmp_path, 2), {"matchLabels": {"pool": "a"}}
+    world.label("n1", pool="a")
+    world.apply_updates(nodeSelectors=pool)
+    world.maintain(freezes=[{"name": "now", "from": world.stamp()}])
+    world.label("n2", pool="a")
+    world.restart()
+    world.wait(100)
+    assert (world.status("n2"), world.reason("Ready")) == ("waiting", "NodesConverged")
+    world.apply_updates()
+    assert world.reason("Ready") is None
+
+
+def test_an_interval_longer_than_a_week_misses_no_window(patched):  # noqa: F811
+    """DAY-3."""
+    world = patched(1, interval=f"{100 * WEEK}s")
+    assert (world.week(), world.versions()) == ([1], [1])
+
+
+@pytest.mark.parametrize(("order", "reason"), [("pause", "Paused"), ("disable", "Disabled")])
+def test_an_edit_of_host_that_has_not_run_is_not_ready(tmp_path, order, reason):
+    """ROL-21."""
+    world = Scripted(tmp_path)
+    world.cr(packages=packages(SYSCTL))
+    world.run()
+    world.order(**{order: "true"})
+    world.run()
+    assert world.reason("Ready")
+    world.cr(packages=packages({"sysctls": {"vm.swappiness": 2}}))
+    world.run()
+    assert (world.reason("Ready"), world.condition("Ready")["reason"]) == (None, reason)
