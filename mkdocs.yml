@@ -73,7 +73,6 @@ nav:
       - spec/migration.md
       - spec/observability.md
       - spec/other-controllers.md
-      - spec/unattended.md
       - spec/policy.md
       - spec/revert.md
       - spec/rollback.md

@@ -83,7 +83,7 @@ def _for_rollback(context: Context, health: Health, record: HealthRecord, facts:
     rollback = context.scope.rollback
     if rollback is None or not rollback.is_whole or rollback.request.resumes:
         return health
-    if all(is_present(uid, it, facts) and is_ready(facts[it.name].node) for uid, it in record.counted.items()):
+    if all(is_ready(facts[it.name].node) for uid, it in record.counted.items() if is_present(uid, it, facts)):
         return health
     return health.model_copy(update={"max_failed": health.max_failed + 1})
 
