@@ -303,7 +303,7 @@ def a_drain_ran_out_of_time() -> Shown:
 @state("DrainDeferred", "default/web", "the pods leave", PODS)
 def a_drain_is_deferred() -> Shown:
     world = draining(owner="", drainConfig={"force": False, "timeout": "60s", "onTimeout": "Defer"})
-    world.now += 120
+    world.now += 90
     world.settle()
     return world
 

@@ -168,6 +168,8 @@ UNSEEN: Final[dict[Code, str]] = {
     Code.NOT_WRITTEN: "the event of it, not a reason of a node",
     Code.REBOOT: "the event of it, not a reason of a node",
     Code.AUTO_TAINT: "of events: below",
+    Code.NODES_DOWN: "played in tests/simulation/on_call",
+    Code.INSPECTION_FAILED: "played in tests/simulation/on_call",
 }
 """Codes that no row above has, and why."""
 
