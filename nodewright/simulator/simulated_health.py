@@ -11,6 +11,8 @@ from nodewright.api.health import Check
 from nodewright.api.hooks import When
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.quantities import parse_quantity
+from nodewright.engine.node._devices import kept_devices
+from nodewright.model._routine import keeps_devices
 from nodewright.model.checked_pods import CheckedPod, CheckedPodStatus, PodQuery
 from nodewright.model.health import health_of
 from nodewright.model.hooks import HookCall, HookReplies, HookReply, Verdict
@@ -23,6 +25,7 @@ from nodewright.simulator.embedded_cluster import NODEWRIGHT, SimulatedCluster
 from nodewright.simulator.health_rules import Harm, HealthRule
 from nodewright.words import counted
 
+_GPU: Final = "nvidia.com/gpu"
 AMOUNT: Final = "8"
 """The amount of an allocatable resource that a node gets if a health check needs it and the node reports none."""
 
@@ -56,7 +59,16 @@ def _checked_resources(specs: Iterable[NodeWrightSpec]) -> list[str]:
 
 def with_resources(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> Mapping[str, Any]:
     """Return the Node, adding a default amount of each resource that a health check needs and the Node lacks."""
-    amounts = dict.fromkeys(_checked_resources(specs), AMOUNT)
+    return _with_amounts(item, _checked_resources(specs))
+
+
+def _with_kept_gpus(item: Mapping[str, Any], specs: Iterable[NodeWrightSpec]) -> Mapping[str, Any]:
+    """Return the Node with GPUs if `keepDevices` would count them."""
+    return _with_amounts(item, [_GPU] if any(map(keeps_devices, specs)) else [])
+
+
+def _with_amounts(item: Mapping[str, Any], resources: Iterable[str]) -> Mapping[str, Any]:
+    amounts = dict.fromkeys(resources, AMOUNT)
     if not amounts:
         return item
     status = dict(item.get("status") or {})
@@ -108,6 +120,10 @@ class SimulatedHealth:
         self._approved: dict[str, str] = {}
         self._devices: dict[tuple[str, str], int] = {}
         self._reports = 0
+        self._first_seen: dict[str, dict[str, Node]] = {}
+        """The nodes of each NodeWright, if a rule asks for an outage."""
+        self._outages: dict[tuple[str, str], HealthRule | None] = {}
+        """The rule of each check's outage, or None once that has ended."""
         self.denied: set[tuple[str, str]] = set()
         """The (hook name, node name) pairs for which the hook responds with a denial."""
 
@@ -136,6 +152,8 @@ class SimulatedHealth:
         health, loop = self._specs[cr].health, asyncio.get_running_loop()
         if health is None:
             return
+        if any(each.harm is Harm.OUTAGE for each, _ in self._rules):
+            self._report_unchanged(cr, [each.plan.node for each in outcomes.values()], health.checks)
         for name, outcome in outcomes.items():
             code = None if outcome.reason is None else outcome.reason.code
             if self._approves and code is Code.APPROVAL_REQUIRED and outcome.reason is not None:
@@ -149,12 +167,34 @@ class SimulatedHealth:
                 loop.call_soon(self._begin, cr, outcome.plan.node, health.checks, code is Code.SOAKING)
 
     def _begin(self, cr: str, node: Node, checks: Sequence[Check], soaks: bool) -> None:
+        if self._rules and (state := health_of(cr, node)) is not None:
+            named = {each.counted for each in checks}
+            checks = [*checks, *(it for it in kept_devices(self._specs[cr], state.baseline) if it.counted not in named)]
         for check in checks:
             rule = self._rule(cr, node.name, check, soaks=soaks, is_first=check is checks[0])
-            self._report(cr, node, check, None if soaks else rule)
+            if rule is not None and rule.harm is Harm.OUTAGE:
+                self._set_outage(cr, check, rule)
+                asyncio.get_running_loop().call_later(rule.amount, self._set_outage, cr, check, None)
+            self._report(cr, node, check, self._outages.get((cr, check.name)) or (None if soaks else rule))
             if soaks and rule is not None:
                 timer = asyncio.get_running_loop().call_later(rule.amount, self._report, cr, node, check, rule)
                 self._later.setdefault((cr, node.name), []).append(timer)
+
+    def _report_unchanged(self, cr: str, nodes: Iterable[Node], checks: Sequence[Check]) -> None:
+        """Let the checks pass before a node's change. The operator recognises an outage by such nodes (HLT-6)."""
+        seen = self._first_seen.setdefault(cr, {})
+        for node in (each for each in nodes if each.name not in seen):
+            seen[node.name] = node
+            for check in checks:
+                asyncio.get_running_loop().call_soon(self._report, cr, node, check, None)
+
+    def _set_outage(self, cr: str, check: Check, rule: HealthRule | None) -> None:
+        self._outages[cr, check.name] = rule
+        for node in self._first_seen[cr].values():
+            self._report(cr, node, check, rule)
+
+    def _has_outage(self) -> bool:
+        return any(self._outages.values())
 
     def _rule(self, cr: str, node: str, check: Check, *, soaks: bool, is_first: bool) -> HealthRule | None:
         """Return the first `--fail` rule that makes this health check fail on the node, or None.
@@ -168,6 +208,7 @@ class SimulatedHealth:
         ]
         for each, rules in self._rules:
             fits = bool(check.counted) if each.harm is Harm.LOSE_GPUS else is_first or bool(each.rule.container)
+            fits &= each.harm is not Harm.OUTAGE or (cr, check.name) not in self._outages
             if fits and soaks == (each.harm is Harm.UNHEALTHY_IN_SOAK) and any(map(rules.decide, steps)):
                 return each
         return None
@@ -204,7 +245,7 @@ class SimulatedHealth:
 
 def _amount(cr: str, node: Node, resource: str, rule: HealthRule | None) -> str:
     state = health_of(cr, node)
-    whole = state.baseline.get(resource, "0") if state is not None else "0"
+    whole = state.baseline.get(resource, "0") if state is not None else node.status.allocatable.get(resource, "0")
     whole = AMOUNT if whole == "0" else whole
     if rule is None:
         return whole

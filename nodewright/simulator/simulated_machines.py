@@ -6,6 +6,7 @@ from controller_runtime.testing.rules import Outcome, Rule, Step, parse_rule
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.model.outcome import NodeOutcome
 from nodewright.model.snapshot import Snapshot
+from nodewright.simulator._late_faults import HARMS, LateFaults
 from nodewright.simulator.embedded_cluster import SimulatedCluster
 from nodewright.simulator.health_rules import HealthRule, parse_health_rule
 from nodewright.simulator.simulated_health import SimulatedHealth
@@ -37,7 +38,9 @@ class SimulatedMachines:
         is_interactive: bool = False,
     ) -> None:
         self._specs = specs
-        of_health = [each for each in rules if isinstance(each, HealthRule)]
+        of_health = [each for each in rules if isinstance(each, HealthRule) and each.harm not in HARMS]
+        late = [each for each in rules if isinstance(each, HealthRule) and each.harm in HARMS]
+        self._late = LateFaults(cluster, specs, late)
         of_hosts = [each for each in rules if isinstance(each, HostRule)]
         self.health = SimulatedHealth(cluster, specs, of_health, approves=not is_interactive)
         self.hosts = SimulatedHosts(specs, of_hosts, now, defers_drift=is_interactive)
@@ -51,6 +54,7 @@ class SimulatedMachines:
 
     def decide(self, step: Step) -> Outcome | None:
         """Return how a container ends, if its host decides that."""
+        self._late.ran(step)
         return self.reverts.decide(step) or self.hosts.decide(step)
 
     def played(self, snapshot: Snapshot) -> Snapshot:
@@ -66,7 +70,16 @@ class SimulatedMachines:
             self.health.observe(cr, outcomes)
             self.hosts.observe(cr, outcomes)
             self.neighbours.observe(cr, outcomes)
+            self._late.observe(cr, outcomes)
+
+    def _has_pending_faults(self) -> bool:
+        return self._late.is_pending() or self.health._has_outage()
+
+    def _warnings(self) -> list[str]:
+        return [*self.hosts.warnings(), *self.neighbours.warnings(), *self._late.warnings()]
 
     def never_applied(self) -> list[str]:
         """Return the text of each rule for health checks, hosts or other controllers that has matched nothing."""
-        return [*self.health.never_applied(), *self.hosts.never_applied(), *self.neighbours.never_applied()]
+        return [
+            text for each in (self.health, self.hosts, self.neighbours, self._late) for text in each.never_applied()
+        ]

@@ -80,7 +80,7 @@ def simulate(
         list[str] | None,
         typer.Option(
             help="Inject a failure, such as stage=apply:fail=1, node=node-0003:reboot or version=2.0.0:lose_gpus=1. "
-            "Hosts take :already_right, :cut_off and :drift=SECONDS. Repeatable.",
+            "Hosts take :already_right, :cut_off, :down_after=SECONDS and :drift=SECONDS. Repeatable.",
             show_default=False,
             metavar="RULE",
         ),
