@@ -48,7 +48,7 @@ DEBIAN_FRONTEND=noninteractive dpkg -P {HEADERS} linux-headers-{new} linux-image
     if guest.sh("uname -r") != old:
         guest.reboot()
     yield
-    print(guest.attempt("cat $(ls -rt $(find /var/log/skyhook -type f))").stdout)
+    print(guest.attempt('cat $(ls -rt $(find /var/log/skyhook -type f)) | grep -v " vm "').stdout)
 
 
 @pytest.fixture
