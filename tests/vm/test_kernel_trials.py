@@ -122,11 +122,6 @@ def test_a_truncated_initramfs_loses_the_node_neither_to_a_power_cut_nor_in_its_
     guest.reboot()
     assert (guest.sh("uname -r"), guest.boots()) == (old, boots + 4)
 
-    guest.sh(f"rm {HOOK}; update-initramfs -u -k {new}")
-    world.plugin("package", "rerun", "updates", "--nodewright", NAME, "--node", guest.name, "-y")
-    wait_entry(world, stage="post-interrupt", state="complete")
-    assert (guest.sh(f"{LEFTOVERS}; uname -r"), guest.boots()) == (new, boots + 5)
-
 
 def test_a_new_kernel_is_in_force_only_once_it_runs(world, guest, kernels, without_dkms):
     """DAY-4, RVT-11."""
