@@ -111,7 +111,7 @@ async def test_a_device_plugin_that_is_down_everywhere_withdraws_no_driver(clust
     assert (cluster.with_driver(NEW_DRIVER), cluster.reboots, cluster.out) == (cluster.nodes, 8, [])
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, 3, 9])
+@pytest.mark.parametrize("seed", range(10))
 @story(8)
 async def test_a_driver_finishes_while_the_provider_replaces_every_node(cluster, seed):
     await cluster.apply(DRIVER)
