@@ -207,6 +207,12 @@ def faults(session: nox.Session) -> None:
     _pytest(session, ["tests/faults"], "-n", "3", "--dist", "worksteal", **_SHARED_CORES)
 
 
+@nox.session(name="package-managers")
+def package_managers(session: nox.Session) -> None:
+    """OS updates with the real apt and dnf in a chroot; needs root and mmdebstrap."""
+    _pytest(session, ["tests/package_managers"], "-p", "no:xdist")
+
+
 @nox.session(name="unit-slow")
 def unit_slow(session: nox.Session) -> None:
     """The unit and compatibility tests marked `slow`, and the property tests with all their examples."""

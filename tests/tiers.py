@@ -52,6 +52,7 @@ TIERS = {
             background="simulation-long",
         ),
         Step(("unit-slow", "lowest", "other-pythons", "agent-oldest", "release", "workflows", "shellcheck")),
+        Step(("package-managers",)),
     ),
 }
 

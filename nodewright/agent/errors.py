@@ -9,6 +9,10 @@ class AgentError(Exception):
     """A runtime error that the user can fix: exit code 1 (AGT-1)."""
 
 
+class _OutageError(AgentError):
+    """A stage cannot get its updates, and has changed nothing (DAY-6)."""
+
+
 class InterruptNeededError(Exception):
     """A stage on a node in service has found a difference that needs the package's interrupt (INS-8)."""
 

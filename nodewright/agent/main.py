@@ -7,7 +7,7 @@ import errno
 import os
 import sys
 import traceback
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -15,7 +15,7 @@ from nodewright.agent import __version__, config, mounts, report
 from nodewright.agent import revert_contract as revert
 from nodewright.agent.arguments import USAGE, Invocation, parse
 from nodewright.agent.declared import contract
-from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError, UsageError
+from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError, UsageError, _OutageError
 from nodewright.agent.host import Host, absolute
 from nodewright.agent.interrupts import InterruptRun
 from nodewright.agent.lock import Lock
@@ -73,6 +73,8 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
         return report.NEEDS_INTERRUPT
     except RevertedError:
         return revert.REVERTED
+    except _OutageError:
+        return report._OUTAGE
     except AgentError as error:
         output.warn(str(error))
         succeeded = False
@@ -116,14 +118,15 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
             tracer=tracer,
             shutdown=shutdown,
         )
-        if not host.path(revert.DIRECTORY).is_dir():
-            return attempt.run()
-        from nodewright.agent.declared.revert.interrupt import protected
-        from nodewright.agent.declared.revert.store import Store
+        with _kernel_checked(invocation, host, output, shutdown, attempt):
+            if not host.path(revert.DIRECTORY).is_dir():
+                return attempt.run()
+            from nodewright.agent.declared.revert.interrupt import protected
+            from nodewright.agent.declared.revert.store import Store
 
-        reboot = resource_id if invocation.interrupt.type == "node_restart" else None
-        store, protections = Store.of(host, output), revert.protections(environment)
-        return protected(store, protections, attempt.run, reboot=reboot, is_new=attempt.is_new)
+            reboot = resource_id if invocation.interrupt.type == "node_restart" else None
+            store, protections = Store.of(host, output), revert.protections(environment)
+            return protected(store, protections, attempt.run, reboot=reboot, is_new=attempt.is_new)
     package_config = config.load(copy_dir)
     output = Output.of_package(host, settings, package_config.name, package_config.version)
     # Use the NodeWright's name for the package: two packages of one image have the same name in config.json and may run
@@ -147,6 +150,24 @@ def _run(invocation: Invocation, environment: Mapping[str, str], tracer: Tracer,
     )
     lock = Lock(host, settings.root_dir, package, output=output, shutdown=shutdown)
     return lock.alone(f"{invocation.mode} {invocation.copy_dir}", mode.run)
+
+
+@contextlib.contextmanager
+def _kernel_checked(
+    invocation: Invocation, host: Host, output: Output, shutdown: Shutdown, attempt: InterruptRun
+) -> Iterator[None]:
+    """Hold a reboot for updates or uptime while an install runs, or the next kernel does not fit (DAY-7)."""
+    is_reboot = invocation.interrupt is not None and invocation.interrupt.type == "node_restart"
+    with contextlib.ExitStack() as stack:
+        if is_reboot and host.path(str(absolute(invocation.copy_dir).parent / report._REBOOT_NOTE)).exists():
+            from nodewright.agent.declared.ledger import Ledger
+            from nodewright.agent.declared.machine import Machine
+            from nodewright.agent.declared.system import _checked_reboot
+
+            machine = Machine(host, Ledger(host, None), output, True)
+            if attempt.is_new or _checked_reboot.is_pending(machine, invocation.copy_dir):
+                stack.enter_context(_checked_reboot.checked(machine, invocation.copy_dir, lambda: shutdown.requested))
+        yield
 
 
 def _os_error(error: OSError, invocation: Invocation) -> str:

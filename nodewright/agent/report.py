@@ -15,6 +15,8 @@ NEEDS_INTERRUPT: Final = 75
 """The exit code of a stage that changed nothing, because the node must be drained first (INS-8)."""
 _OUTAGE: Final = 69
 """The exit code of a stage that changed nothing, because a source of packages is not available (DAY-2)."""
+_REBOOT_NOTE: Final = "expected-kernel"
+"""A file beside the packages' directories. It makes the interrupt check the next kernel (DAY-7)."""
 REBOOT_ITEM: Final = "rebootWhenRequired"
 LONGEST_MESSAGE: Final = 1000
 LONGEST_LOG_LINE: Final = 256 * 1024

@@ -13,9 +13,12 @@ from nodewright.agent.declared.item import Difference, Record
 from nodewright.agent.declared.kinds import items_of
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.package import HostPackage
+from nodewright.agent.declared.updates import os_updates
 from nodewright.agent.report import Change, Report
 
 _UNFINISHED: Final = Change("interrupt", "written but not live", "live", interrupt=True)
+_IN_SERVICE: Final = ("sysctls[", os_updates.KIND)
+"""The items that may change without the interrupt."""
 _LONGEST_CONTENT: Final = 64 * 1024
 _LONGEST_DIFF: Final = 8 * 1024
 
@@ -45,7 +48,7 @@ def report_of(package: HostPackage, *, show_content: bool = False) -> Report:
     ]
     notes += [f"skipped {item}: {why}" for item, why in found.skipped.items()]
     result = "differs" if changes else "unknown" if found.unknown else "same"
-    return Report(result, changes, "; ".join(notes), found.warnings)
+    return Report(result, changes, "; ".join(notes), found.warnings, *_gaps(package.machine))
 
 
 def await_interrupt(package: HostPackage, difference: Difference) -> None:
@@ -73,8 +76,21 @@ def changed_sources(package: HostPackage) -> set[str]:
     return {each.item.label for each, content in _sourced(package) if each.notes.get("source", content) != content}
 
 
+def _gaps(machine: Machine) -> tuple[int, int, str]:
+    """Count the withheld fixes and the unread sources, and name them by cause (DAY-8)."""
+    found = (each._gaps(machine) for each in machine.declared if isinstance(each, os_updates.OsUpdates))
+    withheld, unread = next(found, ({}, {}))
+    names: dict[str, list[str]] = {}
+    for name, why in (dict.fromkeys(unread, "the source cannot be read") | withheld).items():
+        names.setdefault(why.partition("; ")[0], []).append(name)
+    parts = (
+        f"{', '.join(its[:3])}{f' and {len(its) - 3} more' if its[3:] else ''}: {why}" for why, its in names.items()
+    )
+    return len(withheld), len(unread), machine.redacted("; ".join(parts))
+
+
 def _needs(difference: Difference) -> bool:
-    return not difference.is_live and (difference.needs_interrupt or not difference.item.startswith("sysctls["))
+    return not difference.is_live and (difference.needs_interrupt or not difference.item.startswith(_IN_SERVICE))
 
 
 def _mark(package: HostPackage) -> str:

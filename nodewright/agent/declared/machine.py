@@ -84,6 +84,8 @@ class Machine:
     """What has been found out for the current package, such as where the kubelet's configuration is."""
     asked_at: float = 0.0
     """When the operator asked for this inspection, by its own clock, or 0 (DAY-1)."""
+    declared: Sequence[Stored] = ()
+    """The items that the package declares."""
 
     def record(self, item: Stored) -> Record:
         """Return the item's record, or a new one that is not in the ledger."""

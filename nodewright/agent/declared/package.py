@@ -23,7 +23,7 @@ from nodewright.agent.declared.item import Difference, Item, NotYetError, Record
 from nodewright.agent.declared.kinds import TYPES, conflicts, items_of
 from nodewright.agent.declared.ledger import Ledger
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.system import reboot_required, uptime
+from nodewright.agent.declared.system import _next_kernel, reboot_required, uptime
 from nodewright.agent.declared.system.scripts import Script
 from nodewright.agent.declared.updates import os_updates
 from nodewright.agent.errors import AgentError
@@ -74,6 +74,8 @@ class HostPackage:
     leaves: Callable[[str], bool] = lambda _label: False
     """Whether to skip an item, because a repair must not put it back (INS-6)."""
     before_change: Callable[[Difference], None] = lambda _difference: None
+    before_writes: Callable[[HostPackage, Sequence[str]], None] = lambda _package, _restored: None
+    """Called once `apply` has checked the host, with the labels of the items that it will restore."""
 
     def compare(self) -> Comparison:
         """Return what `apply` would change. Writes nothing. Raises AgentError if `apply` would reject the host."""
@@ -95,10 +97,12 @@ class HostPackage:
                 self._assess(item, result, is_same=True)
         if REBOOT_ITEM in self.declaration and not self.leaves(REBOOT_ITEM):
             with self._or_unknown(REBOOT_ITEM, result):
-                result.differences += filter(None, [reboot_required.compare(self.machine)])
+                result.differences += self._reboot(reboot_required.compare(self.machine))
+            if os_updates.KIND not in self.declaration:
+                result.warnings += [f"{REBOOT_ITEM}: {each}" for each in _next_kernel.doubts(self.machine)]
         for kind in (each for each in uptime.KINDS if each in self.declaration and not self.leaves(each)):
             with self._or_unknown(kind, result):
-                result.differences += filter(None, [uptime.compare(self.machine, kind, self.declaration[kind])])
+                result.differences += self._reboot(uptime.compare(self.machine, kind, self.declaration[kind]))
         return result
 
     def without(self, *labels: str) -> HostPackage:
@@ -112,6 +116,7 @@ class HostPackage:
         leaving = self._leaving(items)
         self._check(items, leaving)
         result.warnings += self._check_effects(items, leaving, is_preview=False)
+        self.before_writes(self, [each.item.label for each in leaving])
         for record in ledger.records.values():
             with contextlib.suppress(AgentError, OSError):  # it may be another package's (CFG-5)
                 item_of(record).tidy(self.machine)
@@ -168,12 +173,20 @@ class HostPackage:
             {each for record in shared for each in record.owners.keys() - {self.owner, *self._others(record)}}
         )
 
+    def _reboot(self, difference: Difference | None) -> list[Difference]:
+        """Order no reboot into a kernel that does not fit the host (DAY-7)."""
+        if difference is None or not (problem := _next_kernel.obstacle(self.machine)):
+            return [difference] if difference else []
+        if difference.item == REBOOT_ITEM and os_updates.KIND in self.declaration:
+            return []  # that item reports the kernel as withheld
+        raise reboot_required.NoAnswerError(problem)
+
     def _items(self) -> list[Item]:
         found = [item.on(self.machine) for item in items_of(self.declaration)]
         for item, other in conflicts(found, found):
             raise AgentError(f"{item.label}: overlaps with {other.label} on this host; keep one of them")
         by_key = {item.key: item for item in found}
-        self.machine.wanted = by_key.keys()
+        self.machine.wanted, self.machine.declared = by_key.keys(), found
         return list(by_key.values())
 
     def _leaving(self, items: Sequence[Item]) -> list[Record]:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from nodewright.agent import durable
 from nodewright.agent import revert_contract as revert
 from nodewright.agent.arguments import Invocation
-from nodewright.agent.declared import drift, restarts
+from nodewright.agent.declared import _preparation, drift, restarts
 from nodewright.agent.declared.contract import VARIABLE, Assignment
 from nodewright.agent.declared.files import SECRET
 from nodewright.agent.declared.item import digest
@@ -24,10 +24,10 @@ from nodewright.agent.declared.package import Comparison, HostPackage, locked
 from nodewright.agent.declared.revert import _kernel_trial, confirmation, trial_boot, withdrawal
 from nodewright.agent.declared.revert.guard import _kernel_warnings, guarded, obstacle
 from nodewright.agent.declared.revert.store import Store
-from nodewright.agent.declared.system import uptime
+from nodewright.agent.declared.system import _checked_reboot, uptime
 from nodewright.agent.declared.system.scripts import Script
 from nodewright.agent.declared.updates import os_updates
-from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError
+from nodewright.agent.errors import AgentError, InterruptNeededError, RevertedError, _OutageError
 from nodewright.agent.host import Host
 from nodewright.agent.interrupts import begin_anew
 from nodewright.agent.output import Output
@@ -76,7 +76,7 @@ def run(invocation: Invocation, environment: Mapping[str, str], shutdown: Shutdo
             )
             with contextlib.suppress(OSError), TERMINATION_LOG.open("r+b") as file:
                 file.write(str(error)[:_LONGEST_MESSAGE].encode("utf-8", "replace"))
-            if isinstance(error, RevertedError):
+            if isinstance(error, (RevertedError, _OutageError)):
                 raise
             return False
         output.say(f"{invocation.mode}: done")
@@ -95,6 +95,7 @@ def inspect(invocation: Invocation, environment: Mapping[str, str], options: Opt
     machine.asked_at = options.asked_at
     package = HostPackage(machine, assignment.owner, declaration, assignment.peers)
     found = drift.report_of(package, show_content=options.show_content)
+    found = _preparation.in_inspection(package, found, download=options.download)
     kinds = {each.item.partition("[")[0] for each in found.changes}
     written = kinds - {*_KERNEL_KINDS, "interrupt"} if assignment.reverts else set()
     if assignment.reverts and declaration.keys() & _KERNEL_KINDS:
@@ -208,6 +209,7 @@ def _run_mode(
         if protection is not None:
             confirmation.raise_if_reverted(Store(package.machine), protection)
         restarts.check(package, assignment.services if assignment.interrupt else (), is_applied=True)
+        _check_kernel(invocation, package, assignment)
         # An inspection follows a repair. Without an interrupt, what differs again is only reported (INS-6).
         if assignment.repair_except is None or assignment.interrupt or invocation.stage != "config":
             return package.verify(assignment.interrupt)
@@ -230,6 +232,17 @@ def _run_mode(
     return Comparison()
 
 
+def _check_kernel(invocation: Invocation, package: HostPackage, assignment: Assignment) -> None:
+    """Check the next kernel before a reboot for updates or uptime, and the running one after it (DAY-9, DAY-7)."""
+    if _checked_reboot.KINDS.isdisjoint(package.declaration):
+        return
+    if invocation.stage == "post-interrupt":
+        _checked_reboot.confirm(package.machine, invocation.copy_dir)
+    elif assignment.interrupt == "reboot":
+        with _checked_reboot.checked(package.machine, invocation.copy_dir, package.stopping):
+            pass
+
+
 def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> Comparison:
     for record in package.machine.ledger.records.values() if force else ():
         if isinstance(record.item, Script) and package.owner in record.owners:
@@ -241,7 +254,7 @@ def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> Comp
         package = replace(package, before_change=partial(drift.await_interrupt, package))
     else:
         drift.forget_interrupt(package)
-    applied = package.apply()
+    applied = replace(package, before_writes=partial(_preparation.in_stage, undrained=assignment.undrained)).apply()
     drift.note_sources(package)
     return applied
 
@@ -252,6 +265,8 @@ def _undrained(package: HostPackage, assignment: Assignment) -> HostPackage:
     if items := [each.item for each in found.changes if each.interrupt]:
         restarts.check(package, assignment.services)
         raise InterruptNeededError(", ".join(items))
+    if package.declaration.get(os_updates.KIND, {}).get("live"):
+        return package
     if os_updates.KIND in package.declaration:
         notes = [*found.warnings, found.message]
         package.machine.notices += [each for each in notes if os_updates.KIND in each]

@@ -361,7 +361,7 @@ def test_a_tool_answers_through_pipes_where_selinux_enforces(monkeypatch):
 
 @pytest.mark.parametrize(
     ("answer", "differs", "unknown"),
-    [((0, ""), 0, 0), ((1, "Reboot is required"), 1, 0), ((1, "No such command"), 0, 1), (None, 0, 1)],
+    [((0, ""), 0, 0), ((1, "Reboot is required"), 1, 0), ((1, "No such command"), 0, 1), (None, 0, 0)],
 )
 def test_dnf_is_asked_about_a_reboot_and_no_answer_is_unknown(tools, answer, differs, unknown):
     """CFG-4, INS-9"""

@@ -1,12 +1,14 @@
-"""What `osUpdates` leaves out, and its checks of /boot and of the new kernel (DAY-2)."""
+"""What `osUpdates` leaves out, and how it judges kernels and files in use. tests/package_managers has the rest."""
 
 import os
 from types import SimpleNamespace
 
 import pytest
 
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.updates.manager import Update
 from nodewright.agent.errors import AgentError
-from tests.unit.host.updates import Source
+from tests.unit.host.updates import Source, _Manager
 
 HOST = {"osUpdates": {}}
 OLD, NEW = "6.8.0-9-aws", "6.8.0-10-aws"
@@ -16,10 +18,13 @@ OLD, NEW = "6.8.0-9-aws", "6.8.0-10-aws"
 def source(tools, tree, monkeypatch):
     tools.add("flock")
     tree.put("/proc/sys/kernel/osrelease", f"{OLD}\n")
-    tree.put(f"/boot/vmlinuz-{OLD}")
-    made = Source(monkeypatch, openssl="1")
-    made.after_install = lambda: tree.put(f"/boot/vmlinuz-{NEW}")
-    return made
+    boots(tree, OLD)
+    return Source(monkeypatch, openssl="1")
+
+
+def boots(tree, kernel):
+    tree.put(f"/boot/vmlinuz-{kernel}")
+    tree.put("/boot/grub/grub.cfg", f"linux /boot/vmlinuz-{kernel}\n")
 
 
 def pending(tools, **fields):
@@ -28,7 +33,7 @@ def pending(tools, **fields):
 
 @pytest.mark.parametrize("name", ["kubelet", "containerd.io", "moby-runc", "libnvidia-compute-550:i386", "vendor-node"])
 def test_what_the_node_runs_on_is_left_out_unless_it_is_included(tools, tree, source, name):
-    """DAY-2"""
+    """DAY-8"""
     tree.put("/proc/7/comm", "kubelet\n")
     (tree / "/proc/7/exe").symlink_to("/opt/vendor-node/kubelet")
     source.offered = {name: "1", "linux-image-nvidia": "1"}
@@ -72,23 +77,98 @@ def test_a_full_boot_partition_fails_before_any_install(tools, tree, source, mon
 
 
 @pytest.mark.parametrize("module", ["nvidia/550.1", "nvidia, 550.1"])
-def test_a_failed_dkms_build_fails_every_attempt_until_the_module_is_built(tools, source, module):
-    """DAY-2: neither a retry nor an edit has an update left, but the reboot would still lose the driver."""
-    status = ["unused/1.0: added", f"{module}, {OLD}, x86_64: installed"]
-    tools.add("dkms", lambda *_: "\n".join(status))
+def test_a_failed_dkms_build_fails_every_attempt_until_the_module_is_built(tools, tree, source, module, monkeypatch):
+    """DAY-7"""
+
+    def remove(*_):
+        (tree / f"/boot/vmlinuz-{NEW}").unlink()
+        boots(tree, OLD)
+        source.hosts["root"].clear()
+
+    image = Update(f"linux-image-{NEW}", "", "1")
+    monkeypatch.setattr(_Manager, "plan", lambda _, offer, left_out: [image] * (image.name not in left_out))
+    monkeypatch.setattr(_Manager, "_kernel_packages", lambda *_: [image.name])
+    monkeypatch.setattr(_Manager, "_remove", remove)
+    source.after_install = lambda: boots(tree, NEW)
+    tree.put(f"/lib/modules/{OLD}/modules.dep", "updates/dkms/nvidia.ko:\n")
+    tools.add("dkms", lambda *_: f"unused/1.0: added\n{module}, {OLD}, x86_64: installed")
     for host in (HOST, HOST, {"osUpdates": {"exclude": ["a"]}}):
         with pytest.raises(AgentError, match=f"DKMS could not build nvidia for kernel {NEW}"):
             tools.apply(host)
-    status.append(f"{module}, {NEW}, x86_64: installed")
-    tools.apply(HOST)
-    assert (pending(tools), source.installs) == ([], ["root"])
-
-
-def test_a_new_kernel_needs_the_prebuilt_gpu_driver_of_the_running_one(tools, tree, source):
-    """DAY-2"""
-    tree.put(f"/lib/modules/{OLD}/modules.dep", "kernel/nvidia-550/nvidia.ko:\n")
-    with pytest.raises(AgentError, match=f"kernel {NEW} lacks the module nvidia"):
-        tools.apply(HOST)
-    tree.put(f"/lib/modules/{NEW}/modules.dep", "kernel/nvidia-550/nvidia.ko.zst:\n")
+    tree.put(f"/lib/modules/{NEW}/modules.dep", "updates/dkms/nvidia.ko.zst:\n")
     tools.apply(HOST)
     assert tools.apply({}).warnings == ["osUpdates: the installed updates stay"]
+
+
+@pytest.mark.parametrize(
+    ("path", "loaded", "fits"),
+    [
+        ("kernel/nvidia-550/nvidia-uvm.ko", "nvidia_uvm 1", False),
+        ("kernel/drivers/video/nvidia.ko", "nvidia 1 0 - Live 0x0 (POE)", False),
+        ("extra/lustre.ko.xz", "lustre 1", False),
+        ("extra/lustre.ko.xz", "other 1", True),
+        ("kernel/fs/renamed.ko", "renamed 1", True),
+    ],
+)
+def test_a_reboot_needs_each_loaded_module_that_is_not_the_kernels_own(tools, tree, source, path, loaded, fits):
+    """DAY-7"""
+    tree.put(f"/lib/modules/{OLD}/modules.dep", f"{path}:\n")
+    tree.put("/proc/modules", f"{loaded}\n")
+    boots(tree, NEW)
+    assert ("next kernel" in pending(tools), not tools.compare({"rebootWhenRequired": True}).unknown) == (fits, fits)
+
+
+@pytest.mark.parametrize("host", [HOST, {"rebootWhenRequired": True}])
+def test_without_package_manager_and_boot_menu_only_the_request_counts(tools, tree, host):
+    """DAY-9"""
+    tree.put("/proc/sys/kernel/osrelease", OLD)
+    tree.put(f"/boot/vmlinuz-{NEW}")
+    found = tools.compare(host)
+    assert (found.differences, found.unknown, "cannot tell which kernel" in found.warnings[-1]) == ([], {}, True)
+    tree.put("/run/reboot-required")
+    assert [each.awaits for each in tools.compare(host).differences] == ["reboot"]
+
+
+@pytest.mark.parametrize(("keep", "gone"), [(None, []), (4, []), (3, [7]), (2, [7, 8])])
+def test_the_oldest_kernels_go_but_never_the_fallback(tools, tree, source, monkeypatch, keep, gone):
+    """DAY-10"""
+    old = {f"6.8.0-{each}-aws": "image" for each in (6, 7, 8, 9)}
+    for each in old:
+        boots(tree, each)
+    tree.put(_boot_loader.EARLIER, "6.8.0-6-aws")
+    monkeypatch.setattr(_Manager, "_automatic_kernels", lambda _: old)
+    monkeypatch.setattr(_Manager, "_kernel_packages", lambda *_: ["image"])
+    assert pending(tools, keepKernels=keep) == ["openssl", *(f"kernel 6.8.0-{each}-aws" for each in gone)]
+
+
+@pytest.mark.parametrize(
+    ("file", "interrupt"),
+    [
+        ("/usr/bin/rsync", False),
+        ("/usr/bin/in-a-container", False),
+        ("/lib/systemd/system/rsync.service", False),
+        ("/usr/share/perl5/A.pm", False),
+        ("/lib/libc.so.6", True),
+        ("/usr/lib/mounted.so", True),
+        ("/usr/sbin/daemon.py", True),
+        ("/usr/lib/python3/dist-packages/a.py", True),
+        ("/lib/systemd/system/getty@.service", True),
+        ("/lib/firmware/intel-ucode/06", True),
+        ("/usr/lib/grub/x86_64-efi/a.mod", True),
+        ("/usr/share/initramfs-tools/hooks/a", True),
+        ((1, "an error"), True),
+    ],
+)
+def test_a_live_update_needs_the_interrupt_only_for_what_is_in_use(tools, tree, source, file, interrupt):
+    """DAY-11"""
+    host = {"osUpdates": {"live": True}}
+    tools.add("rpm", lambda *_: file)
+    tools.add("systemctl", lambda *_: "getty@tty1.service loaded active running\n")
+    assert tools.compare(host).differences[0].needs_interrupt, "no process can be seen"
+    tree.put("/proc/1/maps", "0-1 r 0 0:1 1 /usr/lib/libc.so.6 (deleted)\n0-1 r 0 0:1 2 /usr/bin/python3.11\n")
+    tree.put("/proc/1/cmdline", "python3\0/usr/sbin/daemon.py\0")
+    tree.put("/usr/lib/mounted.so")
+    inode = (tree / "/usr/lib/mounted.so").stat().st_ino
+    tree.put("/proc/2/maps", f"0-1 r 0 0:9 3 /usr/bin/in-a-container\n0-1 r 0 0:1 {inode} /driver/mounted.so\n")
+    (tree / "/proc/2/root").mkdir()
+    assert tools.compare(host).differences[0].needs_interrupt == interrupt

@@ -79,3 +79,10 @@ def test_a_host_that_pins_its_release_is_not_up_to_date_in_silence(tools, tree, 
     tree.put("/etc/dnf/vars/releasever", release)
     found = with_dnf(tools)
     assert (len(found.unknown), len(found.warnings)) == (unknown, warnings)
+
+
+def test_dnf5_is_named_as_unsupported(tools, tree):
+    """DAY-2"""
+    tools.add("dnf5")
+    (tree / "/usr/bin/dnf").symlink_to("dnf5")
+    assert "needs dnf 4" in tools.compare(SECURITY).unknown["osUpdates"]

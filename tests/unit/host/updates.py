@@ -1,9 +1,9 @@
-"""A stand-in for the package manager of `osUpdates`. tests/vm/test_os_updates.py runs the real ones."""
+"""A stand-in for the package manager of `osUpdates`. tests/package_managers runs the real ones."""
 
 from collections import defaultdict
 
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
-from nodewright.agent.declared.updates.manager import Offer, Update
+from nodewright.agent.declared.updates.manager import Manager, Offer, Update
 from nodewright.agent.declared.updates.os_updates import OsUpdates
 
 
@@ -17,7 +17,7 @@ class Source:
         monkeypatch.setattr(OsUpdates, "_manager", lambda _, machine: _Manager(self, machine.host.root.name))
 
 
-class _Manager:
+class _Manager(Manager):
     def __init__(self, source, host):
         self.source, self.host, self.installed = source, host, source.hosts[host]
 

@@ -55,6 +55,8 @@ class OsPackage(Item):
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
         versions = self.read(machine)
+        if not versions and not self.present and (state := _manager(machine).unfinished(self.target)):
+            return Difference(self.label, state, "absent", needs_interrupt=True)
         if (self.version in versions if self.version else bool(versions)) == self.present:
             return None
         if self.present and not self.version and _manager(machine).is_provided(self.target, record):
@@ -104,6 +106,11 @@ class _Apt:
         shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status} ${Version}\\n", "--", name).out
         return re.findall(r"^installed (\S+)", shown, re.MULTILINE)
 
+    def unfinished(self, name: str) -> str:
+        """Return the state of a package whose files are on the host although its install has not finished."""
+        shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status}\\n", "--", name).out
+        return next((each for each in shown.split() if each.startswith(("half-", "unpacked", "triggers-"))), "")
+
     def is_provided(self, name: str, record: Record) -> bool:
         """Whether an installed package provides the name, and apt knows no real package that has it."""
         shown = self.machine.ask("dpkg-query", "-W", "-f=${db:Status-Status} ${Provides}\\n").out
@@ -147,6 +154,9 @@ class _Dnf:
         forms = "%{VERSION}-%{RELEASE} %{VERSION} %{EPOCHNUM}:%{VERSION}-%{RELEASE} %{EPOCHNUM}:%{VERSION} "
         result = self.machine.ask("rpm", "-q", "--queryformat", forms, "--", name)
         return result.out.split() if result.code == 0 else []
+
+    def unfinished(self, name: str) -> str:
+        return ""  # rpm has no such state
 
     def is_provided(self, name: str, record: Record) -> bool:
         """Whether dnf has chosen a provider, which is still installed. Only dnf knows whether the name is real."""

@@ -6,6 +6,8 @@ from typing import Final
 
 from nodewright.agent.declared.item import Difference
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.system import _installed, _next_kernel
 from nodewright.agent.errors import AgentError
 from nodewright.agent.report import REBOOT_ITEM
 
@@ -18,22 +20,30 @@ class NoAnswerError(AgentError):
 
 
 def compare(machine: Machine) -> Difference | None:
-    """Return a difference while the operating system asks for a reboot."""
-    asker = next((each for each in _FILES if machine.path(each).exists()), "")
-    if not asker and machine.live:
-        asker = _asking_program(machine)
+    """Return a difference while the operating system asks for a reboot, or another kernel would boot (DAY-9)."""
+    running, kernel = _boot_loader.running(machine), _next_kernel.known(machine)
+    if kernel and kernel != running:
+        return Difference(REBOOT_ITEM, f"kernel {running}", f"kernel {kernel}", True, "reboot")
+    asker = _asker(machine)
     return Difference(REBOOT_ITEM, f"requested by {asker}", "rebooted", True, "reboot") if asker else None
+
+
+def _asker(machine: Machine) -> str:
+    file = next((each for each in _FILES if machine.path(each).exists()), "")
+    return file or (_asking_program(machine) if machine.live else "")
 
 
 def _asking_program(machine: Machine) -> str:
     if machine.has("needs-restarting"):
         result = machine.ask("needs-restarting", "--reboothint")
-    elif any(map(machine.has, _WRITE_A_FILE)):
+    elif any(map(machine.has, _WRITE_A_FILE)) or not _installed.has_any_manager(machine):
         return ""
     elif machine.has("dnf"):
         result = machine.ask("dnf", "needs-restarting", "-r")
     else:
-        raise NoAnswerError("the host has no apt-get, dnf or zypper that could ask for a reboot")
+        raise NoAnswerError(
+            "the host has no apt-get, dnf or zypper that could ask for a reboot; install needs-restarting"
+        )
     if result.code and "Reboot is required" not in result.out:  # dnf's own errors also exit with 1
         if result.program == "dnf":
             raise NoAnswerError(f"{result.error()}; dnf needs its plugin needs-restarting")

@@ -1,7 +1,8 @@
 """Finds and installs updates with apt.
 
 Debian and Ubuntu mark a security update only by the archive that has it. A newer version in another archive includes
-the fix, so a package counts if any version above the installed one is in a security archive.
+the fix, so a package counts if any version above the installed one is in a security archive. As for
+unattended-upgrades, the release's own suite is one too: Debian puts fixes into its point releases.
 """
 
 from __future__ import annotations
@@ -12,22 +13,30 @@ import tempfile
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Callable, Final, NamedTuple
 
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import APT, CONFIGURE, transact
+from nodewright.agent.declared.updates import _apt_sources, kernels
 from nodewright.agent.declared.updates.manager import CACHE, LOCK, Offer, Update, output_of
 
 _OWN_INDEXES: Final = (
     f"-oDir::State::Lists={CACHE}/apt/lists",
     f"-oDir::Cache::pkgcache={CACHE}/apt/pkgcache.bin",
     "-oDir::Cache::srcpkgcache=",
+    f"-oDir::Cache::archives={CACHE}/apt/archives",
     "-oAcquire::Languages=none",
 )
-_INSTALL: Final = ("install", "--no-remove", "--no-install-recommends", "-oAPT::Get::AutomaticRemove=false")
+_INSTALL: Final = ("install", "--no-install-recommends", "-oAPT::Get::AutomaticRemove=false")
 _SECURITY: Final = re.compile(r"(^|,)[anl]=([^,]*[-/])?security(,|$)", re.IGNORECASE)
 _PLANNED: Final = re.compile(r"^Inst (\S+) (?:\[(\S+)\] )?\((\S+)", re.MULTILINE)
+_REMOVED: Final = re.compile(r"^(?:Remv|Purg) (\S+)", re.MULTILINE)
+_MODULES: Final = re.compile(r".*(modules|objects|signatures|kmod).*-\d+\.\d+\.\d+[-+].*")
+"""A package with modules for one kernel."""
+_IN_TREE: Final = re.compile(r"linux-modules-(extra-)?\d.*")
 
 
 class _Package(NamedTuple):
@@ -42,24 +51,35 @@ class Apt:
 
     machine: Machine
     only_security: bool
+    may_change: Callable[[str], bool] = lambda _name: False
+    """Whether a recovery may update a package that a half-installed one needs."""
 
     def offer(self) -> Offer:
-        self._refresh()
-        sources = dict(re.findall(r"^ *\d+ (\S+:.*)\n(?: +release (.*))?", self._policy(), re.MULTILINE))
-        secure = {source for source, release in sources.items() if _SECURITY.search(release)}
+        unread = self._refresh()
+        sources = dict(re.findall(r"^ *-?\d+ (\S+:.*)\n(?: +release (.*))?", self._policy(), re.MULTILINE))
+        secure, unrated = _ratings(sources)
+        if unread and not (secure if self.only_security else sources):
+            raise NoAnswerError(f"a source cannot be read: {unread[max(unread, key=lambda each: 'security' in each)]}")
         if not sources:
             raise NoAnswerError("apt has no source; add one to /etc/apt/sources.list.d")
         if self.only_security and not secure:
             raise NoAnswerError("no source of apt has security data; add the -security suite, or set scope: All")
         packages = self._packages()
-        offer = Offer(held={name for name, each in packages.items() if each.selection == "hold"})
-        for name, candidate, newer in _newer_versions(self._policy(*packages)):
+        offer = Offer(held={name for name, each in packages.items() if each.selection == "hold"}, unread=unread)
+        policy = self._policy(*packages)
+        if not self.only_security:
+            offer.phased = set(re.findall(r"^(\S+):\n(?: .*\n)*? .*\(phased ", policy, re.MULTILINE))
+        for name, candidate, newer in _newer_versions(policy):
             fixes = [version for version, origins in newer.items() if not secure.isdisjoint(origins)]
             if fixes and candidate not in list(newer)[: list(newer).index(fixes[-1]) + 1]:
                 offer.versions[name] = fixes[0]
                 offer.held.add(name)  # by a pin
             elif candidate in newer and (fixes or not self.only_security):
                 offer.versions[name] = candidate
+            elif candidate in newer and unrated.issuperset(newer[candidate]):
+                offer.unrated[name] = newer[candidate][0].split()[0]
+            if fixes:
+                offer.phased.discard(name)
         if snapshot := re.search(r"\b\d{8}T\d{6}Z", " ".join(sources)):
             offer.warnings.append(f"a source is pinned to the snapshot {snapshot[0]}, so later updates are not seen")
         return offer
@@ -68,21 +88,29 @@ class Apt:
         return set(re.findall(r"^([^\s:]+)\S*: /", self.machine.ask("dpkg-query", "-S", *paths).out, re.MULTILINE))
 
     def plan(self, offer: Offer, left_out: Collection[str]) -> list[Update]:
+        wanted = {*offer.versions, *offer.added}
         with self._without(left_out) as apt:
-            possible = self._simulate(*apt, "upgrade", "--with-new-pkgs", "--no-install-recommends")
-            names = [each.name for each in possible if each.name in offer.versions]
-            return self._simulate(*apt, *_INSTALL, "--only-upgrade", "--", *names) if names else []
+            possible, _ = self._simulate(*apt, "upgrade", "--with-new-pkgs", "--no-install-recommends")
+            names = [each.name for each in possible if each.name in wanted]
+            drops = self._with_drops(apt, names, wanted - {*names, *left_out})
+            names += [*drops, *sorted(offer.added - self._packages().keys())]
+            updates, removed = self._simulate(*apt, *_INSTALL, "--", *names) if names else ([], set())
+        if others := removed.difference(*drops.values()):
+            raise NoAnswerError(f"the updates would remove {min(others)}; exclude the package that conflicts with it")
+        return [each._replace(drops=drops.get(each.name, ())) for each in updates]
 
     def install(self, updates: Sequence[Update], left_out: Collection[str]) -> None:
-        names = [each.name for each in updates if each.before]
-        automatic = set(names).intersection(self.machine.run("apt-mark", "showauto").split())
+        automatic = set(self.machine.run("apt-mark", "showauto").split())
+        automatic = {each.name for each in updates if each.name in automatic or not each.before}
+        # `autoremove` spares a kernel's own packages, but not the modules of others, on which nothing depends.
+        manual = {name for name in automatic if _MODULES.fullmatch(name) and not name.startswith("linux-")}
+        self._download(updates, left_out)
+        self.machine.flush()  # apt trusts its downloads after a power cut
         with self._without(left_out) as apt:
-            command = (*apt, *_INSTALL, "--only-upgrade", "-oAPT::Keep-Downloaded-Packages=false")
-            transact(self.machine, *command, "--download-only", "--", *names)
-            self.machine.flush()  # apt trusts its downloads after a power cut
-            transact(self.machine, *command, "--", *names, lock=LOCK)
-        if automatic:  # apt now takes them for the user's choice, so `autoremove` would never remove them
-            self.machine.run("apt-mark", "auto", "--", *sorted(automatic))
+            transact(self.machine, *apt, "-oAPT::Get::Mark-Auto=true", *_installing(updates), lock=LOCK)
+        for mark, names in (("auto", automatic - manual), ("manual", manual)):
+            if names:  # apt takes a package on its command line for the user's choice
+                transact(self.machine, "apt-mark", mark, "--", *sorted(names), logged=False)
 
     def missing(self, updates: Sequence[Update]) -> list[Update]:
         present = {(name, each.version) for name, each in self._packages().items() if each.state == "installed"}
@@ -90,31 +118,93 @@ class Apt:
 
     def recover(self, begun: Sequence[Update]) -> None:
         transact(self.machine, *CONFIGURE, check=False, lock=LOCK)
-        broken = [name for name, each in self._packages().items() if each.state != "installed"]
-        if begun and broken:
-            self._refresh()
-            names = {*broken, *(each.name for each in self.missing(begun) if each.before)}
-            with self._without(self._packages().keys() - names) as apt:
-                transact(self.machine, *apt, *_INSTALL, "--fix-broken", "--only-upgrade", "--", *broken, lock=LOCK)
+        if not (broken := self._half_installed()):
+            return
+        self._refresh()
+        before, names = self._packages(), {*broken, *(each.name for each in self.missing(begun) if each.before)}
+        with self._without([each for each in before.keys() - names if not self.may_change(each)]) as apt:
+            again = [name for name, state in broken.items() if state != "unpacked" or begun]
+            options = ("--no-remove", "--fix-broken", "--only-upgrade")
+            transact(self.machine, *apt, *_INSTALL, *options, "--", *again, lock=LOCK)
+        known = {(name, each.version) for name, each in before.items()} | {(each.name, each.after) for each in begun}
+        for name, each in self._packages().items():
+            if (name, each.version) not in known:
+                self.machine.output.say(f"installed {name} {each.version}")
+
+    def _half_installed(self) -> dict[str, str]:
+        return {name: each.state for name, each in self._packages().items() if each.state != "installed"}
+
+    def _updater(self) -> str:
+        if not self.machine.has("unattended-upgrade"):
+            return ""
+        shown = self.machine.ask("apt-config", "dump", "APT::Periodic").out
+        is_masked = self.machine.path("/etc/systemd/system/apt-daily-upgrade.timer").name == "null"
+        is_on = re.search(r'::Unattended-Upgrade "[^0"]', shown) and '::Enable "0"' not in shown
+        return "unattended-upgrades" if is_on and not is_masked else ""
+
+    def _download(self, updates: Sequence[Update], left_out: Collection[str]) -> int:
+        """A download leaves the lock of dpkg to the host's own installs."""
+        with self._without(left_out) as apt:
+            command = (*apt, "--download-only", "-oDebug::NoLocking=true", *_installing(updates))
+            result = transact(self.machine, *command, check=False, logged=False, lock=f"{CACHE}/apt/download.lock")
+        size = re.search(r"([\d.]+) ([kMG])B of additional", output_of(result, "the updates cannot be downloaded"))
+        return int(float(size[1]) * 1000 ** " kMG".index(size[2])) if size else 0
+
+    def _wanting(self, image: Update, origin: str, updates: Sequence[Update]) -> list[str] | None:
+        running, packages = _boot_loader.running(self.machine), self._packages()
+        present = [f"linux-headers-{running}" if origin == _next_kernel.DKMS else origin]
+        if not origin:  # Ubuntu's packages link the GPU driver on the host, so they do not own its files
+            own = (name for name in packages if running in name and not _IN_TREE.fullmatch(name))
+            if not (present := list(filter(_MODULES.fullmatch, own))):
+                return None
+        needed = {name.replace(running, kernels._release(image)) for name in present}
+        return sorted(needed - {*packages, *(each.name for each in updates)})
+
+    def _automatic_kernels(self) -> dict[str, str]:
+        names = self.machine.run("apt-mark", "showauto").split()
+        return {kernels._release(each): each.name for each in kernels._images([Update(it, "", "") for it in names])}
+
+    def _kernel_packages(self, kernel: str) -> list[str]:
+        packages, version = self._packages(), kernel.removesuffix(_boot_loader._flavour(kernel))
+        own = [name for name in packages if name.removesuffix("-unsigned").endswith(f"-{kernel}")]
+        shared = [name for name in packages if re.fullmatch(rf"linux-.*-{re.escape(version)}(-common)?", name)]
+        for names in ([*own, *shared], own) if own else ():
+            result = self.machine.ask(*APT, *self._options, "--simulate", *_INSTALL[1:], "purge", "--", *names)
+            is_alone = set(_REMOVED.findall(result.out)) == set(names) and not _PLANNED.search(result.out)
+            if is_alone and all(packages[name].selection != "hold" for name in names):
+                return names
+        return []
+
+    def _remove(self, packages: Sequence[str]) -> None:
+        transact(self.machine, "dpkg", "--purge", "--", *packages, lock=LOCK)
+
+    def _with_drops(self, apt: Sequence[str], names: Sequence[str], rest: set[str]) -> dict[str, tuple[str, ...]]:
+        """Return those of the `rest` that only need the removal of a kernel's modules, as a new GPU driver does."""
+        found = {}
+        possible, removed = self._simulate(*apt, "dist-upgrade") if rest else ([], set())
+        for name in (each.name for each in possible if each.name in rest and any(map(_is_droppable, removed))):
+            with contextlib.suppress(NoAnswerError):
+                _, drops = self._simulate(*apt, *_INSTALL, "--", *names, name)
+                if drops and all(map(_is_droppable, drops)):
+                    found[name] = tuple(sorted(drops))
+        return found
 
     @property
     def _options(self) -> tuple[str, ...]:
         """Ubuntu releases ordinary updates in phases. One that waits for its phase would hide a security update."""
         return (*_OWN_INDEXES, *["-oAPT::Get::Always-Include-Phased-Updates=true"] * self.only_security)
 
-    def _refresh(self) -> None:
-        self.machine.path(f"{CACHE}/apt/lists/partial").mkdir(parents=True, exist_ok=True)
-        result = transact(self.machine, *APT, *self._options, "update", check=False, logged=False)
-        if failed := re.search(r"^[WE]: (Failed to fetch .*)", result.err, re.MULTILINE):  # apt may still exit with 0
-            raise NoAnswerError(f"a source cannot be read: {failed[1]}")
-        output_of(result, "a source cannot be read")
+    def _refresh(self) -> dict[str, str]:
+        self.machine.path(f"{CACHE}/apt/archives/partial").mkdir(parents=True, exist_ok=True)
+        return _apt_sources.refresh(self.machine, self._options)
 
     def _policy(self, *names: str) -> str:
         return output_of(self.machine.ask("apt-cache", *self._options, "policy", "--", *names))
 
-    def _simulate(self, program: str, *arguments: str) -> list[Update]:
+    def _simulate(self, program: str, *arguments: str) -> tuple[list[Update], set[str]]:
+        """Return what a command would install, and what it would remove."""
         shown = output_of(self.machine.ask(program, "--simulate", *arguments))
-        return sorted({Update(*each) for each in _PLANNED.findall(shown)})
+        return sorted({Update(*each) for each in _PLANNED.findall(shown)}), set(_REMOVED.findall(shown))
 
     def _packages(self) -> dict[str, _Package]:
         """Return the packages on the host by apt's names, which include only a foreign architecture."""
@@ -139,6 +229,29 @@ class Apt:
             file.write(text + self.machine.text("/etc/apt/preferences"))
             file.flush()
             yield (*APT, *self._options, f"-oDir::Etc::Preferences={CACHE}/apt/{Path(file.name).name}")
+
+
+def _installing(updates: Sequence[Update]) -> list[str]:
+    drops = sorted({f"{name}-" for each in updates for name in each.drops})
+    names = [f"{each.name}={each.after}" for each in updates]
+    kept = "-oAPT::Keep-Downloaded-Packages=true"
+    return [*_INSTALL, kept, *["--no-remove"] * (not drops), "--", *names, *drops]
+
+
+def _is_droppable(name: str) -> bool:
+    return bool(_MODULES.fullmatch(name)) and not _IN_TREE.fullmatch(name)
+
+
+def _ratings(sources: Mapping[str, str]) -> tuple[set[str], set[str]]:
+    """Return the sources whose updates count as fixes, and those whose publisher marks none."""
+    fields = {source: dict(re.findall(r"(\w)=([^,]*)", release)) for source, release in sources.items()}
+    secure = {source for source, release in sources.items() if _SECURITY.search(release)}
+    publishers = {fields[each].get("o") for each in secure}
+    suites = {(fields[each].get("o"), fields[each].get("a")) for each in secure}
+    for source, its in fields.items():
+        if its.get("o") in ("Debian", "Ubuntu") and (its["o"], f"{its.get('a')}-security") in suites:
+            secure.add(source)
+    return secure, {source for source, its in fields.items() if its.get("o") not in publishers}
 
 
 def _newer_versions(policy: str) -> Iterator[tuple[str, str, Mapping[str, Sequence[str]]]]:

@@ -5,19 +5,23 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from nodewright.agent import durable
 from nodewright.agent.declared.machine import Machine, Result
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import transact
-from nodewright.agent.declared.updates.manager import CACHE, LOCK, Offer, Update, output_of
+from nodewright.agent.declared.updates import kernels
+from nodewright.agent.declared.updates.manager import CACHE, LOCK, Offer, Update, _without_passwords, output_of
 
 _DNF: Final = (
     "dnf",
     f"--setopt=cachedir={CACHE}/dnf",
-    "--setopt=*.skip_if_unavailable=False",
+    "--setopt=*.skip_if_unavailable=True",
+    "--setopt=keepcache=True",
     "--setopt=install_weak_deps=False",
     "--setopt=clean_requirements_on_remove=False",
     "--setopt=obsoletes=False",
@@ -26,8 +30,9 @@ _DNF: Final = (
 )
 _WITH_HELD: Final = ("--disableexcludes=all", "--disableplugin=versionlock")
 _SECTION: Final = re.compile(r"^(Installing|Upgrading|Downgrading)[\w /]*:\n((?: .*\n)+)", re.MULTILINE)
-_ROW: Final = re.compile(r"^ (\S+)\s+(\S+)\s+(\S+-\S+)\s+\S+\s+\d.*\n(?: +replacing +(\S+))?", re.MULTILINE)
+_ROW: Final = re.compile(r"^ (\S+)\s+(\S+)\s+(\S+-\S+)\s+\S+\s+\d.*\n((?: +replacing .*\n)*)", re.MULTILINE)
 """A row of dnf's table. It continues on the next line after a long cell."""
+_LOCK_LIST: Final = "/etc/dnf/plugins/versionlock.list"
 _RELEASE_FILES: Final = ("/etc/dnf/vars/releasever", "/etc/yum/vars/releasever", "/var/lib/rhsm/cache/releasever.json")
 
 
@@ -37,13 +42,16 @@ class Dnf:
 
     machine: Machine
     only_security: bool
+    keep_kernels: int = 0
+    _unread: dict[str, str] = field(default_factory=dict, init=False, compare=False)
 
     def offer(self) -> Offer:
-        available = self._query("repoid", "--refresh", *_WITH_HELD, problem="a source cannot be read")
+        available = self._refresh()
         if not available:
             raise NoAnswerError("dnf has no repository with packages; enable one, or register the host")
-        offer = Offer(unrated=self._unrated(available) if self.only_security else {})
+        offer = Offer(unrated=self._unrated(available) if self.only_security else {}, unread=dict(self._unread))
         offer.versions = dict(self._query("evr", "--upgrades", "--latest-limit=1", *self._scope, *_WITH_HELD))
+        offer.causes = self._settings(offer.versions) if offer.versions else {}
         release = " ".join(map(self.machine.text, _RELEASE_FILES))
         if pinned := re.search(r"\d+(\.\d+)+", release):
             offer.warnings.append(f"the host is pinned to release {pinned[0]}, so updates of later ones are not seen")
@@ -58,19 +66,16 @@ class Dnf:
         )
 
     def plan(self, offer: Offer, left_out: Collection[str]) -> list[Update]:
-        result = self._ask("--assumeno", "upgrade", *self._scope, *_excluding(left_out))
-        installed, updates = self._installed(), []
-        for action, rows in _SECTION.findall(result.out):
-            for name, architecture, version, replaced in _ROW.findall(rows):
-                present = {} if action == "Installing" else dict(installed[name])
-                before = present.get(architecture, next(iter(present.values()), ""))
-                updates.append(Update(name, before, version, architecture, replaced))
-        if not updates:
-            output_of(result)
-        return sorted(updates)
+        updates = self._simulate("upgrade", *self._scope, *_excluding(left_out))
+        if added := sorted(offer.added):
+            try:
+                return self._simulate(*self._upgrading(updates, left_out), *added)
+            except NoAnswerError:  # the host excludes them all
+                return updates
+        return updates
 
     def install(self, updates: Sequence[Update], left_out: Collection[str]) -> None:
-        self._change("upgrade", *self._scope, *_excluding(left_out))
+        self._change(*self._upgrading(updates, left_out))
 
     def missing(self, updates: Sequence[Update]) -> list[Update]:
         installed = self._installed()
@@ -91,6 +96,106 @@ class Dnf:
         if again := [each for each in listed if each not in twice]:
             self._change("reinstall", *map(_exact, again))
 
+    def _half_installed(self) -> dict[str, str]:
+        return {}  # rpm has no such state
+
+    def _updater(self) -> str:
+        timers = {each.name for each in self.machine.path("/etc/systemd/system").glob("*.wants/dnf-automatic*")}
+        applies = re.search(r"(?im)^apply_updates *= *(yes|true|on|1)", self.machine.text("/etc/dnf/automatic.conf"))
+        is_on = "dnf-automatic-install.timer" in timers or (applies and "dnf-automatic.timer" in timers)
+        return "dnf-automatic" if is_on else ""
+
+    def _download(self, updates: Sequence[Update], left_out: Collection[str]) -> int:
+        result = self._ask("-y", "--downloadonly", *self._upgrading(updates, left_out))
+        output_of(result, "the updates cannot be downloaded")
+        return sum(int(size) for _, size in self._query("installsize", *map(_exact, updates)))
+
+    def _wanting(self, image: Update, origin: str, updates: Sequence[Update]) -> list[str] | None:
+        """A package that is not versioned with the kernel may serve later ones too. Only the install shows that."""
+        running, installed = _boot_loader.running(self.machine), self._installed()
+        pattern = r"kernel.*-devel" if origin == _next_kernel.DKMS else re.escape(origin)
+        names = [name for name in installed if re.fullmatch(pattern, name)]
+        present = {(each.name, each.after) for each in updates}
+        present |= {(name, version) for name in names for _, version in installed[name]}
+        own = [name for name in names if any(_is_of(version, running) for _, version in installed[name])]
+        return [f"{name}-{image.after}" for name in own if (name, image.after) not in present] if origin else None
+
+    def _automatic_kernels(self) -> dict[str, str]:
+        """dnf rotates every kernel, however it was installed."""
+        images = [
+            (name, each) for name, its in self._installed().items() if kernels._IMAGE.fullmatch(name) for _, each in its
+        ]
+        locks = self.machine.text(_LOCK_LIST)
+        return {
+            kernel: name
+            for kernel in _boot_loader.installed(self.machine)
+            for name, version in images
+            if _is_of(version, kernel) and f":{version.rpartition(':')[2]}." not in locks
+        }
+
+    def _kernel_packages(self, kernel: str) -> list[str]:
+        query = ("rpm", "-q", "--qf", "=%{NAME} %{VERSION}-%{RELEASE}\\n", "--whatprovides")
+        shown = self.machine.ask(*query, "installonlypkg(kernel)", "installonlypkg(kernel-module)").out
+        rows = [each for each in re.findall(r"^=(\S+) (\S+)", shown, re.MULTILINE) if _is_of(each[1], kernel)]
+        if not rows or any(_is_of(rows[0][1], each) for each in _boot_loader.fallbacks(self.machine)):
+            return []
+        names = sorted({"-".join(each) for each in rows})
+        needing = self.machine.ask("rpm", "-e", "--test", "--", *names).err
+        found = re.findall(r"\(installed\) ((?:kmod-|kernel\S*-matched-)\S+)", needing)
+        # A kmod that names no kernel may also serve the running one.
+        names += sorted({each for each in found if rows[0][1].partition(".el")[0] in each})
+        return [] if self.machine.ask("rpm", "-e", "--test", "--", *names).code else names
+
+    def _remove(self, packages: Sequence[str]) -> None:
+        transact(self.machine, "rpm", "-e", "--", *packages, lock=LOCK)
+
+    def _refresh(self) -> list[tuple[str, str]]:
+        """Download the indexes, and return each package with its repository."""
+        if self.machine.path("/usr/bin/dnf").name == "dnf5":
+            raise NoAnswerError("osUpdates needs dnf 4, and the host has dnf5; use a script with recurring: true")
+        self._unread.clear()
+        result = self._ask("-y", "repoquery", "--queryformat==%{name} %{repoid}", "--refresh", *_WITH_HELD)
+        available = re.findall(r"^=(\S+) (\S+)", output_of(result, "a source cannot be read"), re.MULTILINE)
+        for name in ", ".join(re.findall(r"Ignoring repositories: (.*)", result.err)).replace(",", "").split():
+            why = re.search(rf"'{re.escape(name)}':\s+(?:- )?(.*)", _without_passwords(result.err))
+            self._unread[name] = why[1] if why else "its metadata is not available"
+        if self._unread and "glibc" not in dict(available):
+            raise NoAnswerError(f"a source cannot be read: {'; '.join(map(': '.join, self._unread.items()))}")
+        return available
+
+    def _settings(self, names: Collection[str]) -> dict[str, str]:
+        """Return the setting of the host that holds each package back, where one does."""
+        visible = dict(self._query("evr", "--upgrades", *self._scope))
+        locks = re.findall(r"^(?:\d+:)?([^#!\s]+)-[^-\s]+-[^-\s]+$", self.machine.text(_LOCK_LIST), re.MULTILINE)
+        causes = {name: "it is held on the host by an exclude of dnf" for name in names if name not in visible}
+        return causes | dict.fromkeys(locks, "it is held on the host by versionlock")
+
+    def _simulate(self, *arguments: str) -> list[Update]:
+        result, installed, updates = self._ask("--assumeno", *arguments), self._installed(), []
+        rows = [(action, *row) for action, text in _SECTION.findall(result.out) for row in _ROW.findall(text)]
+        staying = {row[1] for row in rows}  # a package may obsolete the earlier version of one that is upgraded
+        for action, name, architecture, version, lines in rows:
+            present = {} if action == "Installing" else dict(installed[name])
+            before = present.get(architecture, next(iter(present.values()), ""))
+            gone = (each for each in re.findall(r"replacing +(\S+)", lines) if each.rpartition(".")[0] not in staying)
+            updates.append(Update(name, before, version, architecture, next(gone, "")))
+        if not updates:
+            output_of(result)
+        return sorted(updates)
+
+    def _upgrading(self, updates: Sequence[Update], left_out: Collection[str]) -> list[str]:
+        """Return the command for exactly these versions. dnf adds the new dependencies itself."""
+        installed = self._installed()
+        if upgrades := [each for each in updates if installed[each.name]]:
+            updates = upgrades
+        return [*_excluding(left_out), "install" if updates and not upgrades else "upgrade", *map(_exact, updates)]
+
+    @property
+    def _dnf(self) -> list[str]:
+        """dnf's own rotation does not know the fallback kernel, so `keepKernels` replaces it."""
+        limit = ["--setopt=installonly_limit=0"] * bool(self.keep_kernels)
+        return [*_DNF, *limit, *(f"--setopt={name}.enabled=False" for name in self._unread)]
+
     @property
     def _scope(self) -> list[str]:
         return ["--security"] * self.only_security
@@ -100,7 +205,7 @@ class Dnf:
         macros = self.machine.path("/etc/rpm/macros.nodewright")
         durable.write(macros, "%_flush_io 1\n")
         try:
-            transact(self.machine, *_DNF, "-y", *arguments, lock=LOCK)
+            transact(self.machine, *self._dnf, "-y", *arguments, lock=LOCK)
         finally:
             durable.remove(macros)
 
@@ -118,14 +223,14 @@ class Dnf:
         newest = max(indexes, key=lambda each: each.stat().st_ctime, default=None)
         return newest is not None and b"updateinfo" in newest.read_bytes()
 
-    def _query(self, tag: str, *options: str, problem: str = "the updates cannot be listed") -> list[tuple[str, str]]:
+    def _query(self, tag: str, *options: str) -> list[tuple[str, str]]:
         """Return the name and one other tag of packages in the repositories."""
         result = self._ask("-qy", "repoquery", f"--queryformat==%{{name}} %{{{tag}}}", *options)
-        return re.findall(r"^=(\S+) (\S+)", output_of(result, problem), re.MULTILINE)
+        return re.findall(r"^=(\S+) (\S+)", output_of(result), re.MULTILINE)
 
     def _ask(self, *arguments: str) -> Result:
         """Even a query of dnf can need more memory than an inspection's pod has."""
-        return transact(self.machine, *_DNF, *arguments, check=False, logged=False)
+        return transact(self.machine, *self._dnf, *arguments, check=False, logged=False)
 
     def _installed(self) -> defaultdict[str, list[tuple[str, str]]]:
         """Return the architecture and version of each installed package, by its name."""
@@ -134,6 +239,10 @@ class Dnf:
         for name, architecture, version in re.findall(r"^(\S+) (\S+) (?:0:)?(\S+)$", shown, re.MULTILINE):
             found[name].append((architecture, version))
         return found
+
+
+def _is_of(version: str, kernel: str) -> bool:
+    return re.fullmatch(rf"{re.escape(version.rpartition(':')[2])}(\.[a-z][^.]*)?", kernel) is not None
 
 
 def _excluding(names: Collection[str]) -> list[str]:

@@ -25,6 +25,8 @@ class Update(NamedTuple):
     architecture: str = ""
     removes: str = ""
     """Another package that it would remove."""
+    drops: tuple[str, ...] = ()
+    """The packages with an installed kernel's modules that it removes, because they need the earlier driver."""
 
 
 @dataclass
@@ -39,6 +41,14 @@ class Offer:
     warnings: list[str] = field(default_factory=list)
     doubt: str = ""
     """Why a host without updates may still be out of date."""
+    unread: dict[str, str] = field(default_factory=dict)
+    """The error of each source that cannot be read."""
+    causes: dict[str, str] = field(default_factory=dict)
+    """The setting of the host that may keep a package out of the plan."""
+    phased: set[str] = field(default_factory=set)
+    """The packages that the distribution releases to a few hosts at a time."""
+    added: set[str] = field(default_factory=set)
+    """What the plan takes beyond the scope: included updates without security data, and what a kernel needs."""
 
 
 class Manager(Protocol):
@@ -62,9 +72,41 @@ class Manager(Protocol):
     def recover(self, begun: Sequence[Update]) -> None:
         """Make the host's packages consistent. `begun` is the transaction that was interrupted, if any."""
 
+    def _half_installed(self) -> dict[str, str]:
+        """Return the state of each package whose install has not finished."""
+        return {}
+
+    def _updater(self) -> str:
+        """Return the program by which the host installs updates itself, or ""."""
+        return ""
+
+    def _download(self, updates: Sequence[Update], left_out: Collection[str]) -> int:
+        """Download a planned transaction, and return the bytes that its install needs."""
+        return 0
+
+    def _wanting(self, image: Update, origin: str, updates: Sequence[Update]) -> list[str] | None:
+        """Return what a plan lacks to give its kernel a module of that origin, or None if no package could."""
+        return []
+
+    def _automatic_kernels(self) -> dict[str, str]:
+        """Return the package of each kernel that no administrator has chosen or held."""
+        return {}
+
+    def _kernel_packages(self, kernel: str) -> list[str]:
+        """Return the packages of a kernel with its headers and modules, or none if another package needs them."""
+        return []
+
+    def _remove(self, packages: Sequence[str]) -> None:
+        """Remove the result of `_kernel_packages`."""
+        raise NotImplementedError
+
 
 def output_of(result: Result, problem: str = "the updates cannot be listed") -> str:
     """Return what a query printed. Raises NoAnswerError if it failed, without the password of a URL."""
     if result.code != 0:
-        raise NoAnswerError(re.sub(r"://[^/\s]+@", "://***@", f"{problem}: {result.error()}"))
+        raise NoAnswerError(_without_passwords(f"{problem}: {result.error()}"))
     return result.out
+
+
+def _without_passwords(text: str) -> str:
+    return re.sub(r"://[^/\s]+@", "://***@", text)

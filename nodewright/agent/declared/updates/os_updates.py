@@ -2,32 +2,42 @@
 
 from __future__ import annotations
 
-import contextlib
-import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any, Final
 
-from nodewright.agent import durable
 from nodewright.agent.declared.item import Difference, Item, Record, digest
-from nodewright.agent.declared.ledger import DIRECTORY
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.system import _installed, _next_kernel, reboot_required
+from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import manager_name
-from nodewright.agent.declared.updates import kernels
+from nodewright.agent.declared.updates import _downloads, _in_use, _install, kernels
 from nodewright.agent.declared.updates.apt import Apt
 from nodewright.agent.declared.updates.dnf import Dnf
-from nodewright.agent.declared.updates.manager import LOCK, Manager, Update
-from nodewright.agent.declared.updates.selection import Selection, select
+from nodewright.agent.declared.updates.manager import Manager, Update
+from nodewright.agent.declared.updates.selection import Selection, _matches, _rules, select
 from nodewright.agent.errors import AgentError
 
 KIND: Final = "osUpdates"
-_UNFINISHED: Final = f"{DIRECTORY}/updates.json"
-"""Exists from the start of an install until its checks have passed. It outlasts edits and reverts of the package."""
 
 
 def items(declared: Mapping[str, Any]) -> Iterator[Item]:
     """Yield the item of `osUpdates`. Packages with different scopes or lists do not conflict."""
-    yield OsUpdates(KIND, digest(declared), declared["scope"], declared.get("exclude", []), declared.get("include", []))
+    lists = (declared.get("exclude", []), declared.get("include", []))
+    options = (declared.get("keepKernels", 0), declared.get("live", False))
+    yield OsUpdates(KIND, digest(declared), declared["scope"], *lists, *options)
+
+
+@dataclass(frozen=True)
+class _Work:
+    """What a stage would do. A run finds it once."""
+
+    selection: Selection
+    differences: tuple[Difference, ...] = ()
+    removals: Sequence[Sequence[str]] = ()
+    needs_recovery: bool = False
 
 
 @dataclass(frozen=True)
@@ -39,50 +49,53 @@ class OsUpdates(Item):
     extent: str
     exclude: list[str]
     include: list[str]
+    keep_kernels: int = 0
+    live: bool = False
 
     def check(self, machine: Machine, leaving: Sequence[Record]) -> None:
         self._manager(machine)
 
     def warnings(self, machine: Machine) -> Iterator[str]:
-        if (selection := machine.facts.get(self.key)) is not None:
-            yield from filter(None, [kernels.lack_of_space(machine, selection.updates), *selection.warnings])
+        if (work := machine.facts.get(self.key)) is None:
+            return
+        if (manager := self._manager(machine)) is None:
+            yield "the host has neither apt-get nor dnf, so only its requests for a reboot count"
+        elif updater := manager._updater():
+            yield f"{updater} also installs updates on this host, outside all budgets and windows; turn it off"
+        yield from work.selection.warnings
+        yield from (
+            f"kernel {name} is installed, but withheld: {why}" for name, why in kernels._withheld(machine).items()
+        )
+        yield from _next_kernel.doubts(machine)
 
     def read(self, machine: Machine) -> Any:
         return {}
 
     def compare(self, machine: Machine, record: Record) -> Difference | None:
-        if machine.path(_UNFINISHED).exists():
+        if machine.path(_install.UNFINISHED).exists():
             return Difference(KIND, "an unfinished install", "finished", needs_interrupt=True)
-        updates = self._selection(machine).updates
-        parts = tuple(Difference(f"{KIND}[{each.name}]", each.before or "absent", each.after, True) for each in updates)
-        return Difference(KIND, f"{len(parts)} pending", "installed", True, parts=parts) if parts else None
+        parts = self._work(machine).differences
+        needs_interrupt = any(each.needs_interrupt for each in parts)
+        return Difference(KIND, f"{len(parts)} pending", "installed", needs_interrupt, parts=parts) if parts else None
 
     def apply(self, machine: Machine, record: Record) -> None:
-        manager, (begun, modules) = self._manager(machine), _unfinished(machine)
-        machine.run("flock", LOCK, "true")  # the install of a killed attempt may still run
-        try:
-            manager.recover(begun)
-        except AgentError as error:
-            advice = f"if that persists, repair the packages by hand, and remove {_UNFINISHED}"
-            raise AgentError(f"an earlier install cannot be finished: {error}; {advice}") from error
-        _log(machine, manager, begun)
-        selection = self._selection(machine)
-        if problem := kernels.lack_of_space(machine, selection.updates):
-            raise AgentError(problem)
-        modules |= kernels.built_modules(machine)
-        _note(machine, selection.updates, modules)
-        if selection.updates:
-            try:
-                manager.install(selection.updates, selection.left_out)
-            finally:
-                missing = _log(machine, manager, selection.updates)
-            _note(machine, [], modules)
-            if missing:
-                raise AgentError(f"{missing[0].name} {missing[0].after} was not installed; see the stage's log")
-        kernels.check_modules(machine, modules)
-        machine.flush()
-        durable.remove(machine.path(_UNFINISHED))
-        machine.facts[self.key] = Selection([], (), selection.warnings)
+        if (manager := self._manager(machine)) is None:
+            return
+        install = _install.Install(machine, manager)
+        is_recovery = machine.path(_install.UNFINISHED).exists() or self._work(machine).needs_recovery
+        install.recover()
+        if is_recovery:
+            machine.facts.pop(self.key, None)
+        work = self._work(machine)
+        for packages in work.removals:
+            manager._remove(packages)
+            machine.output.say(f"removed {', '.join(packages)}")
+        install.run(work.selection)
+        if is_recovery or any(each.needs_interrupt for each in work.differences):
+            install.choose_kernel()
+        install.finish()
+        _downloads.discard(machine)
+        machine.facts[self.key] = _Work(work.selection)
 
     def restore(self, machine: Machine, record: Record) -> None:
         if not any(key.startswith(self.TYPE) for key in machine.wanted):
@@ -91,35 +104,94 @@ class OsUpdates(Item):
     def removal(self, record: Record) -> Difference | None:
         return None
 
-    def _selection(self, machine: Machine) -> Selection:
+    def _download(self, machine: Machine) -> None:
+        """Download what `compare` has found. Raises NoAnswerError (DAY-6)."""
+        if (work := machine.facts.get(self.key)) is not None and (manager := self._manager(machine)) is not None:
+            _downloads.fetch(machine, manager, work.selection)
+
+    def _gaps(self, machine: Machine) -> tuple[dict[str, str], Mapping[str, str]]:
+        """Return the withheld fixes and the unread sources that `compare` has found, with their causes (DAY-8)."""
+        if (work := machine.facts.get(self.key)) is None:
+            return {}, {}
+        withheld = {}
+        for kernel, why in kernels._withheld(machine).items():
+            if not _matches("kernel" if kernels._is_rpm(machine) else f"linux-image-{kernel}", self.exclude):
+                withheld[f"kernel {kernel}"] = why
+        return withheld | work.selection.withheld, work.selection.unread
+
+    def _work(self, machine: Machine) -> _Work:
+        if failure := machine.facts.get((NoAnswerError, self.key)):  # a dead source may take minutes to fail
+            raise NoAnswerError(failure)
         if self.key not in machine.facts:
-            machine.facts[self.key] = select(machine, self._manager(machine), self.exclude, self.include)
-        found: Selection = machine.facts[self.key]
+            manager = self._manager(machine)
+            try:
+                work = _Work(Selection([], (), [])) if manager is None else self._plan(machine, manager)
+            except NoAnswerError as error:
+                machine.facts[NoAnswerError, self.key] = str(error)
+                raise
+            machine.facts[self.key] = replace(work, differences=(*_reboots(machine), *work.differences))
+        found: _Work = machine.facts[self.key]
         return found
 
-    def _manager(self, machine: Machine) -> Manager:
-        if not (name := manager_name(machine)):
+    def _plan(self, machine: Machine, manager: Manager) -> _Work:
+        if broken := manager._half_installed():
+            with _installed.locked(machine):  # it may be an install in progress
+                broken = manager._half_installed()
+        repairs = [Difference(f"{KIND}[{name}]", state, "installed", True) for name, state in broken.items()]
+        try:
+            selection = select(machine, manager, self.exclude, self.include)
+        except NoAnswerError:
+            if not broken:
+                raise
+            selection = Selection([], (), [], unread=manager.offer().unread)  # apt plans nothing before the repair
+        parts = (*repairs, *self._differences(machine, selection.updates))
+        if not any(each.needs_interrupt for each in parts):
+            return _Work(selection, parts)
+        old, new = {}, {kernels._release(each) for each in kernels._images(selection.updates)}
+        if self.keep_kernels:
+            old = kernels._surplus(
+                machine, manager, self.keep_kernels - len(new), lambda it: _matches(it, self.exclude)
+            )
+        if problem := kernels.lack_of_space(machine, selection.updates, old):
+            raise NoAnswerError(problem)
+        if not new and not broken and not _next_kernel.known(machine) and (problem := _next_kernel.obstacle(machine)):
+            raise NoAnswerError(problem)  # the agent could not change this boot loader's default
+        removals = [Difference(f"{KIND}[kernel {each}]", "installed", "absent", True) for each in old]
+        return _Work(selection, (*parts, *removals), list(old.values()), bool(broken))
+
+    def _differences(self, machine: Machine, updates: Sequence[Update]) -> Iterator[Difference]:
+        usage = _in_use.Usage(machine) if self.live and updates else None
+        for each in updates:
+            if why := usage.of(each) if usage else "":
+                machine.output.say(f"{each.name} needs the interrupt: {why}")
+            yield Difference(f"{KIND}[{each.name}]", each.before or "absent", each.after, not usage or bool(why))
+        for name in sorted({name for each in updates for name in each.drops}):
+            yield Difference(f"{KIND}[{name}]", "installed", "absent", True)
+
+    def _manager(self, machine: Machine) -> Manager | None:
+        """Return None for a host that is updated as a whole image."""
+        name, only_security = manager_name(machine), self.extent == "Security"
+        if name == "Apt":
+            rules = cache(lambda: _rules(machine, Apt(machine, only_security), self.exclude, self.include))
+            return Apt(machine, only_security, lambda each: not rules().objection(Update(each, "", "")))
+        if name:  # it remembers the sources that it cannot read
+            dnf: Dnf = machine.facts.setdefault((Dnf, self.key), Dnf(machine, only_security, self.keep_kernels))
+            return dnf
+        if _installed.has_any_manager(machine):
             raise AgentError("the host has neither apt-get nor dnf; use a script with recurring: true")
-        only_security = self.extent == "Security"
-        return Apt(machine, only_security) if name == "Apt" else Dnf(machine, only_security)
+        return None
 
 
-def _log(machine: Machine, manager: Manager, updates: Sequence[Update]) -> list[Update]:
-    """Log the updates that are installed, and return the others."""
-    missing = manager.missing(updates) if updates else []
-    for each in (each for each in updates if each not in missing):
-        machine.output.say(f"installed {each.name} {each.after}" + f" (was {each.before})" * bool(each.before))
-    return missing
-
-
-def _note(machine: Machine, updates: Sequence[Update], modules: set[str]) -> None:
-    machine.flush()
-    durable.write(machine.path(_UNFINISHED), json.dumps({"updates": updates, "modules": sorted(modules)}))
-
-
-def _unfinished(machine: Machine) -> tuple[list[Update], set[str]]:
-    """Return the transaction that was begun, and the DKMS modules that the host had before it."""
-    with contextlib.suppress(ValueError, KeyError, TypeError):
-        stored = json.loads(machine.text(_UNFINISHED))
-        return [Update(*each) for each in stored["updates"]], set(stored["modules"])
-    return [], set()
+def _reboots(machine: Machine) -> Iterator[Difference]:
+    """Yield what is installed but does not run. A kernel that does not fit is withheld instead (DAY-9)."""
+    if _next_kernel.obstacle(machine):
+        return
+    running, kernel = _boot_loader.running(machine), kernels._ready_again(machine) or _next_kernel.known(machine)
+    if kernel and kernel != running:
+        yield Difference(f"{KIND}[next kernel]", running, kernel, True, "reboot")
+    try:
+        asker = reboot_required._asker(machine)
+    except AgentError:  # dnf's plugin is optional
+        return
+    if asker:
+        yield Difference(f"{KIND}[reboot request]", f"requested by {asker}", "rebooted", True, "reboot")

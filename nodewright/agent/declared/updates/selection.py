@@ -1,26 +1,34 @@
-"""Decides which updates are left out, and says why (DAY-2)."""
+"""Decides which updates are left out, and says why (DAY-7, DAY-8)."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Callable, Final
 
 from nodewright.agent.declared.machine import Machine
+from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.os_packages import OsPackage
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
+from nodewright.agent.declared.updates import kernels
 from nodewright.agent.declared.updates.manager import Manager, Offer, Update
 
 _PROTECTED: Final = {
     "Kubernetes": ("kubelet*", "kubeadm", "kubectl", "kubernetes*", "cri-tools", "k3s*", "rke2*"),
     "the container runtime": ("containerd*", "cri-o*", "conmon", "crun", "runc", "docker", "docker[-.]*", "moby-*"),
     "the GPU driver": ("*nvidia*", "cuda*", "libcuda*", "libnvsdm*", "nvlsm", "amdgpu*", "rocm*"),
+    "a device driver": ("doca-*", "*mlnx-*", "efa", "efa-*", "aws-neuron*", "habanalabs*"),
 }
 _KERNELS: Final = ("linux-*", "kmod-nvidia-[0-9]*")
 """Kernels, and modules that are built for one kernel, may have the driver's name in theirs."""
 _PROGRAMS: Final = (b"kubelet", b"containerd", b"crio", b"dockerd")
+_EXCLUDED: Final = "it matches exclude"
+_NEEDS_EXCLUDED: Final = "it needs a package that matches exclude"
+_PHASED: Final = "the distribution releases it in phases"
+_BLOCKED: Final = "it is held back by the host's settings, or needs a removal or a package that is left out"
 _UNLESS_INCLUDED: Final = "; to update it, name it in include"
 
 
@@ -31,28 +39,110 @@ class Selection:
     updates: Sequence[Update]
     left_out: Collection[str]
     warnings: Sequence[str]
+    withheld: Mapping[str, str] = field(default_factory=dict)
+    """The cause of each fix that is left out, unless the manifest excludes it."""
+    unread: Mapping[str, str] = field(default_factory=dict)
+    without_kernels: Callable[[], Sequence[Update]] = field(default=tuple, compare=False)
+    """Plans the updates that need no new kernel."""
 
 
 def select(machine: Machine, manager: Manager, exclude: Sequence[str], include: Sequence[str]) -> Selection:
     """Plan the updates. Raises NoAnswerError if the host cannot tell which there are."""
-    offer, programs = manager.offer(), sorted(set(_running(machine)))
-    declared = (each.item for each in machine.ledger.records.values() if isinstance(each.item, OsPackage))
-    fixed = {each.target for each in declared if each.version or not each.present}
-    rules = _Rules(exclude, include, offer.held, fixed, manager.owners(programs) if programs else ())
-    left_out = {name: why for name in {*offer.versions, *offer.held} if (why := rules.objection(Update(name, "", "")))}
-    updates: list[Update] = []
-    while offer.versions.keys() - left_out.keys():
-        planned = manager.plan(offer, left_out)
-        unwanted = {each.name: why for each in planned if (why := rules.objection(each))}  # such as dependencies
-        if not unwanted:
-            updates = planned
-            break
-        if unwanted.keys() <= left_out.keys():
-            raise NoAnswerError(f"the package manager does not leave out {min(unwanted)}; check its configuration")
-        left_out.update(unwanted)
-    if offer.doubt and not updates:
+    offer = manager.offer()
+    offer.added |= {name for name in offer.unrated if _matches(name.partition(":")[0], include)}
+    rules = _rules(machine, manager, exclude, include, offer.held)
+    plan = _Plan(machine, manager, offer, rules)
+    if offer.doubt and not plan.updates:
         raise NoAnswerError(offer.doubt)
-    return Selection(updates, left_out, [*offer.warnings, *_remarks(offer, rules, left_out, updates)])
+    planned = {each.name for each in plan.updates}
+    causes = {name: plan.cause(name) for name in sorted({*offer.versions, *offer.added} - planned)}
+    if _BLOCKED in causes.values() and _EXCLUDED in plan.left_out.values():
+        otherwise = _Plan(machine, manager, offer, replace(rules, exclude=())).updates
+        causes |= {each.name: _NEEDS_EXCLUDED for each in otherwise if causes.get(each.name) == _BLOCKED}
+    return Selection(
+        plan.updates,
+        plan.left_out,
+        list(_remarks(offer, causes, planned)),
+        {name: why for name, why in causes.items() if why not in (_EXCLUDED, _NEEDS_EXCLUDED, _PHASED)},
+        offer.unread,
+        lambda: _Plan(machine, manager, offer, rules, takes_kernels=False).updates,
+    )
+
+
+class _Plan:
+    """Asks the package manager again and again, until its plan has nothing unwanted and its kernels are complete."""
+
+    def __init__(
+        self, machine: Machine, manager: Manager, offer: Offer, rules: _Rules, *, takes_kernels: bool = True
+    ) -> None:
+        self._machine, self._manager, self._offer, self._rules = machine, manager, offer, rules
+        self._takes_kernels = takes_kernels
+        self._causes = offer.causes | dict.fromkeys(offer.phased, _PHASED)
+        names = {*offer.versions, *offer.held, *offer.added}
+        self.left_out = {name: why for name in names if (why := rules.objection(Update(name, "", "")))}
+        self.updates, unwanted = self._attempt()
+        while unwanted:
+            if unwanted.keys() <= self.left_out.keys():
+                raise NoAnswerError(f"the package manager does not leave out {min(unwanted)}; check its configuration")
+            self.left_out.update(unwanted)
+            earlier, why = self.updates, unwanted[min(unwanted)]
+            self.updates, unwanted = self._attempt()
+            if why.startswith("kernel "):
+                self._causes |= {each.name: why for each in earlier if each not in self.updates}
+
+    def cause(self, name: str) -> str:
+        return self.left_out.get(name) or self._causes.get(name, _BLOCKED)
+
+    def _attempt(self) -> tuple[list[Update], dict[str, str]]:
+        """Return a plan, and the objections to its packages."""
+        offer = replace(self._offer, added=self._offer.added - self.left_out.keys())
+        if not offer.added and offer.versions.keys() <= self.left_out.keys():
+            return [], {}
+        updates = self._manager.plan(offer, self.left_out)
+        for image in [] if self._objections(updates) else kernels._images(updates):
+            if self._takes_kernels and (
+                added := {name for each in self._lacks(image, updates).values() for name in each}
+            ):
+                offer = replace(offer, added=offer.added | added)
+                with contextlib.suppress(NoAnswerError):  # no source has them, or they need what is left out
+                    updates = self._manager.plan(offer, self.left_out)
+            if why := self._misfit(image, updates):
+                return updates, {each.name: why for each in kernels._parts(image, updates)}
+        return updates, self._objections(updates)
+
+    def _lacks(self, image: Update, updates: Sequence[Update]) -> dict[str, list[str]]:
+        """Return the modules that the kernel would lack, each with the packages that could provide it."""
+        if not _next_kernel.has_running_flavour(self._machine, kernels._release(image)) and not image.architecture:
+            return {}
+        origins = {origin: name for name, origin in sorted(_next_kernel.needed_modules(self._machine).items())[::-1]}
+        found = {name: self._manager._wanting(image, origin, updates) for origin, name in origins.items()}
+        return {name: packages or [] for name, packages in found.items() if packages != []}
+
+    def _misfit(self, image: Update, updates: Sequence[Update]) -> str:
+        if not self._takes_kernels:
+            return "it is installed last"
+        for module, packages in sorted(self._lacks(image, updates).items()):
+            cause = f"{packages[0]} is unavailable or needs what is left out" if packages else "no package has it"
+            return f"kernel {kernels._release(image)} would lack the module {module}: {cause}"
+        return ""
+
+    def _objections(self, updates: Sequence[Update]) -> dict[str, str]:
+        found = {each.name: why for each in updates if (why := self._rules.objection(each))}
+        running, planned = _boot_loader.running(self._machine), {each.name for each in updates}
+        for update, dropped in ((each, name) for each in updates for name in each.drops):
+            successors = {dropped.replace(running, kernels._release(each)) for each in kernels._images(updates)}
+            if self._rules.objection(Update(dropped, "", "")) or (running in dropped and not successors & planned):
+                found[update.name] = f"it would remove {dropped}"
+        return found
+
+
+def _rules(
+    machine: Machine, manager: Manager, exclude: Sequence[str], include: Sequence[str], held: Collection[str] = ()
+) -> _Rules:
+    items = [*(each.item for each in machine.ledger.records.values()), *machine.declared]
+    fixed = {each.target for each in items if isinstance(each, OsPackage) and (each.version or not each.present)}
+    programs = sorted(set(_running(machine)))
+    return _Rules(exclude, include, held, fixed, manager.owners(programs) if programs else ())
 
 
 @dataclass(frozen=True)
@@ -66,7 +156,7 @@ class _Rules:
     def objection(self, update: Update) -> str:
         name = update.name.partition(":")[0]
         reasons = {
-            "it matches exclude": _matches(name, self.exclude),
+            _EXCLUDED: _matches(name, self.exclude),
             "it is held on the host": update.name in self.held,
             "osPackages declares it": name in self.fixed or update.name in self.fixed,
             f"it would remove {update.removes}": bool(update.removes),
@@ -79,16 +169,14 @@ class _Rules:
         return next((why for why, applies in reasons.items() if applies), "")
 
 
-def _remarks(offer: Offer, rules: _Rules, left_out: dict[str, str], updates: Sequence[Update]) -> Iterator[str]:
-    planned = {each.name for each in updates}
-    for name in sorted(offer.versions.keys() - planned):
-        why = left_out.get(
-            name, "it is held back by the host's settings, or needs a removal or a package that is left out"
-        )
-        yield f"{name} {offer.versions[name]} is left out: {why}"
-    for name in sorted(offer.unrated.keys() - planned - offer.versions.keys()):
-        if not rules.objection(Update(name, "", "")):
-            yield f"{name} is left out: its update is in repository {offer.unrated[name]}, which has no security data"
+def _remarks(offer: Offer, causes: Mapping[str, str], planned: Collection[str]) -> Iterator[str]:
+    yield from (f"source {source} cannot be read: {why}" for source, why in sorted(offer.unread.items()))
+    yield from offer.warnings
+    for name, why in causes.items():
+        yield f"{name} {offer.versions.get(name, '')}".rstrip() + f" is left out: {why}"
+    for name in sorted(offer.unrated.keys() - {*planned, *causes}):
+        why = f"its update is in repository {offer.unrated[name]}, which has no security data"
+        yield f"{name} is left out: {why}{_UNLESS_INCLUDED}"
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:

@@ -1,0 +1,58 @@
+"""The agent with the real apt and dnf, each test on an overlay of one Debian tree: `nox -s package-managers`."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from controller_runtime.testing.control_plane.build import cache_root
+from nodewright.agent import interrupts, mounts
+from nodewright.agent.declared import stage
+from nodewright.agent.declared.system import transactions
+from tests.package_managers.hosts import AptHost, DnfHost, serving
+
+
+@pytest.fixture(scope="session")
+def debian():
+    tree = cache_root() / "package-managers/bookworm"
+    if os.geteuid() != 0 or not (tree.is_dir() or shutil.which("mmdebstrap")):
+        pytest.skip("needs root and mmdebstrap")
+    try:
+        mounts.libc("unshare", 0x20000)  # the mounts end with this process
+    except OSError:
+        pytest.skip("needs the right to mount")
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    if not tree.is_dir():
+        tree.parent.mkdir(parents=True, exist_ok=True)
+        partial, mirror = tree.with_name(f"partial-{os.getpid()}"), os.environ.get("NODEWRIGHT_DEBIAN_MIRROR", "")
+        options = ["--mode=root", "--variant=apt", "--include=dnf,dnf-plugins-core,rpm,createrepo-c"]
+        subprocess.run(["mmdebstrap", *options, "bookworm", partial, *mirror.split()], check=True)
+        partial.rename(tree)
+    return tree
+
+
+@pytest.fixture
+def site(debian, tmp_path, monkeypatch):
+    """A host's root, and the server of its repositories."""
+    monkeypatch.setattr(stage, "TERMINATION_LOG", tmp_path / "message")
+    monkeypatch.setattr(transactions, "_RETRY_SECONDS", 0.05)
+    monkeypatch.setattr(interrupts, "SHUTDOWN_SECONDS", 0)
+    subprocess.run(["mount", "-t", "tmpfs", "none", tmp_path], check=True)
+    for name in ("root", "upper", "work"):
+        (tmp_path / name).mkdir()
+    layers = f"lowerdir={debian},upperdir={tmp_path}/upper,workdir={tmp_path}/work"
+    subprocess.run(["mount", "-t", "overlay", "-o", layers, "none", tmp_path / "root"], check=True)
+    with serving(tmp_path / "root/srv") as server:
+        yield tmp_path / "root", server
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+@pytest.fixture
+def apt(site):
+    return AptHost(*site)
+
+
+@pytest.fixture
+def dnf(site):
+    return DnfHost(*site)
