@@ -126,7 +126,7 @@ def test_a_fix_a_new_node_a_driver_and_updates_finish_without_an_edit(user):
 
     assert "Warning" not in user.sh(the_set.replace("Sat 22:00 8h", "Mon-Sun 00:00 25h"))
     user.until(lambda: user.has(["gpu-driver"], type="Waiting", reason="ApprovalRequired"))
-    user.sh(approval)
+    user.sh(f"echo y | {approval}")
     user.until(lambda: user.has([*SETTINGS, "gpu-driver", "security-updates"], type="Ready", status="True"))
     assert "node-000" not in user.sh(inventory)
     for name in (*SERVING, NEW):
