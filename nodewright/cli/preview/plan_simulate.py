@@ -64,6 +64,8 @@ def show(flags: Flags, files: Sequence[str], durations: Durations | None = None)
     programs = flags.output in _SHOWN
     if not programs:
         print_foreseen(printer, foreseen)
+    for each in (each for each in foreseen if each.due):
+        printer.note(f"Note: the simulated times leave out the repairs of {each.name} that are due")
     errors = PlainConsole(stderr=True, soft_wrap=True)
     try:
         played, wall = play_before(errors, requests[0], live=errors.is_terminal)
