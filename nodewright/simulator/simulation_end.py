@@ -86,10 +86,8 @@ class SimulationEnd:
         """Wait for the end. `look` is called every `LOOK_SECONDS` with the time."""
         within, timeline = self._request.within, self._timeline
         # Avoid the instants of other timers, or a simultaneous write would expire before its watches saw it.
-        # `patience` covers the longest stage, so a running stage never counts as stalled, even without a timeout.
         await asyncio.sleep(OFF_BEAT_SECONDS)
-        longest = max((high for _, high in self._request.durations.stages.values()), default=0.0)
-        patience = HANGING_SECONDS + min(self._longest_timeout(), LONGEST_WAIT) + longest + self._longest_health()
+        patience = self._patience()
         opened = 0.0
         while True:
             await asyncio.sleep(LOOK_SECONDS)
@@ -140,11 +138,8 @@ class SimulationEnd:
         coming = (at for at in (*(each.at for each in request.later), *request.pods.ends.values()) if at > now)
         slot = self._hosts.next_inspection() or math.inf
         target = min(opening, slot, request.within or math.inf, *coming) - STILL_SECONDS
-        if (
-            target <= now
-            or now - max(self._timeline.changed_at, self._hosts.found_at) <= STILL_SECONDS
-            or self._is_undecided()
-        ):
+        still = now - max(self._timeline.changed_at, self._hosts.found_at)
+        if target <= now or still <= STILL_SECONDS or (still <= self._patience() and self._is_undecided()):
             return
         tracks = (track for each in self._timeline.tracks.values() for track in each.values())
         if not any(track.last.code == "NodesBusy" for track in tracks):  # these have deadlines of their own
@@ -186,6 +181,11 @@ class SimulationEnd:
             for each in self._timeline.tracks.values()
             for track in each.values()
         )
+
+    def _patience(self) -> float:
+        """Return how long work may show no change before it counts as hanging. This covers the longest stage."""
+        longest = max((high for _, high in self._request.durations.stages.values()), default=0.0)
+        return HANGING_SECONDS + min(self._longest_timeout(), LONGEST_WAIT) + longest + self._longest_health()
 
     def _longest_timeout(self) -> float:
         packages = (p for spec in self._nodewrights.values() for p in spec.packages.values())

@@ -1,14 +1,20 @@
 """The commands of docs/on-call.md, with the whole operator and the shipped recipes."""
 
 import re
+from unittest import mock
 
 import pytest
 
-from tests.simulation.on_call.shift import begin_shift, plugin
+from nodewright.cli.flags import Flags
+from nodewright.cli.preview import plan_simulate
+from nodewright.simulator.simulation_end import LOOK_SECONDS
+from nodewright.simulator.simulation_run import play
+from tests.simulation.on_call.shift import begin_shift, plugin, session_of
 from tests.simulation.year.cluster import HOUR, MINUTE, story
 from tests.simulation.year.host import Host
-from tests.simulation.year.recipes import DRIVER, UPDATES
+from tests.simulation.year.recipes import CVE_FIX, DRIVER, FLEET, UPDATES
 from tests.unit.docs.pages import ROOT
+from tests.unit.host.trees import manifest
 
 pytestmark = pytest.mark.slow
 PAGE = re.findall(r"^kubectl nodewright ((\w+).*)", (ROOT / "docs/on-call.md").read_text(), re.MULTILINE)
@@ -75,6 +81,18 @@ async def test_nodes_that_are_down_after_their_change_need_a_person_in_every_vie
     assert (await plugin(cluster, "watch --exit-on-stall --timeout 1m")).code == 3
 
 
+@pytest.mark.parametrize("place", [0, 2], ids=["the node in progress", "another node"])
+@story(3, start="Sat 21:00")
+async def test_reboot_now_during_a_round_keeps_the_fleets_budget_and_harms_no_update(cluster, place):
+    """DAY-1"""
+    await cluster.running(FLEET, UPDATES)
+    cluster.publish_kernel()
+    await cluster.reach(lambda: cluster.out)
+    assert (await plugin(cluster, f"reboot {cluster.nodes[place].name} --now --timeout 30m")).code == 0
+    await cluster.wait(2 * HOUR)
+    assert (cluster.most_out, cluster.patched, cluster.pages, cluster.out) == (1, cluster.nodes, [], [])
+
+
 @story(3)
 async def test_a_mirror_that_stays_down_needs_a_person(cluster):
     """CLI-24"""
@@ -99,3 +117,32 @@ async def test_the_plan_of_the_update_recipe_has_the_reboots_that_are_due(cluste
     shown = (await plugin(cluster, command)).out
     for text in ("3 nodes in 3 batches, 3 already complete", "one reboot per node", "opening at 2027-01-16T22:00:00Z"):
         assert text in shown
+
+
+def test_a_simulated_plan_skips_the_days_before_a_window_although_a_stage_hangs_on_a_dead_node():
+    """CLI-11"""
+    requests, looks = [], []
+    tuning = manifest("tuning", tuning={"version": "1.0.0", "image": "a/b"})
+    tuning["spec"]["interruptionBudget"] = {"percent": 100}
+
+    @story(6)
+    async def prepare(cluster):
+        await cluster.running(CVE_FIX, UPDATES)
+        await cluster.until("Sun 08:00")
+        cluster.on("config", Host.stop, cluster.nodes[0])
+        await cluster.apply([tuning])
+        await cluster.wait(5 * MINUTE)
+        await cluster.apply(DRIVER)
+        await cluster.wait(5 * MINUTE)
+        session = session_of(cluster, Flags())
+        documents = await plan_simulate.documents_to_apply(session, [f"{ROOT}/deploy/samples/{UPDATES}.yaml"])
+        requests.append(await plan_simulate._request(session, documents))
+
+    def looked(at):
+        looks.append(at)
+        assert len(looks) * LOOK_SECONDS < 24 * HOUR, "the idle days are played instead of skipped"
+
+    prepare()
+    outcome = play(requests[0], mock.Mock(looked=looked)).outcome
+    counts = {each.name: each.counts for each in outcome.crs}
+    assert (counts["gpu-driver"]["complete"], counts["tuning"]["in_progress"]) == (5, 1)
