@@ -25,6 +25,7 @@ from nodewright.engine.health.old_faults import with_excuses, with_recheck
 from nodewright.engine.health.removals import is_retiring
 from nodewright.engine.health.returns import with_earlier_health
 from nodewright.engine.node.checks import Result, Verdict, failing_as_before, hook_calls, is_new, run_checks
+from nodewright.engine.node.cr_scope import _LIFECYCLE_TAINTS
 from nodewright.engine.node.evaluation import with_health
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import owes_reboot
@@ -154,6 +155,8 @@ def _with_obstacle(
         return state
     if node.awaits_health and _is_retiring(context, node, state):
         return state
+    if state.is_checked and node.barred is None and all(each.key in _LIFECYCLE_TAINTS for each in node.untolerated):
+        return state  # the check of Ready decides, which can tell an outage from a failure (HLT-6)
     if context.now < (end := seconds(since) + health.timeout_seconds):
         checked.deadlines.append(end)
         return state

@@ -66,7 +66,8 @@ def with_completion(record: HealthRecord, cohorts: Cohorts) -> HealthRecord:
         return record
     nodes = [node for cohort in cohorts for node in cohort.nodes.values()]
     is_held = any(it.outcome is Outcome.BLOCKED and not (it.ignored or it.is_blocked) for it in nodes)
-    passes = [it.health.since for it in nodes if it.complete and it.health and it.health.revision == record.revision]
+    states = (it.health for it in nodes if it.complete and it.health and _evidence.has_this_change(record, it))
+    passes = [it.since for it in states if not it.accepted]
     if is_held or not passes:
         return record
     record = replace(record, completed_at=max(passes))

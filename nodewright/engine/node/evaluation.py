@@ -25,6 +25,7 @@ from nodewright.engine.node.cr_scope import Scope
 from nodewright.engine.node.evidence import Verdict
 from nodewright.engine.node.facts import NodeFacts, Outcome
 from nodewright.engine.node.health import follow_packages, holds_cordon
+from nodewright.engine.node.if_needed import is_unstarted
 from nodewright.engine.node.interrupt_record import with_seen_reboots
 from nodewright.engine.node.job_views import NodeJobs
 from nodewright.engine.node.missed_reboots import with_missed_reboot
@@ -298,6 +299,9 @@ def _untolerated(scope: Scope, node: Node, own_pick: Pick | None, entries: Itera
     if not node.spec.taints:
         return ()
     lasting, lifecycle = scope.untolerated(node.spec.taints)
+    if scope.keys.cordon not in node.metadata.annotations:
+        # An edit that arrives after the node went down, as in its soak, does not put it back to work.
+        entries = [each for each in entries if not is_unstarted(each)]
     exempt = is_unfinished(own_pick) and any(_at_work(scope, entry) for entry in entries)
     return lasting if exempt else (*lasting, *lifecycle)
 

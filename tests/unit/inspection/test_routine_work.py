@@ -12,10 +12,10 @@ UPDATES = {"osUpdates": {}}
 
 
 class Scripted(Fleet, HealthWorld):
-    """Hosts in `due` have an update. `outages` counts the stages that will meet one."""
+    """Hosts in `due` have an update, which needs no interrupt on those in `live`. `outages` stages meet one."""
 
     def __init__(self, folder, nodes=1):
-        self.due, self.is_up, self.outages = set(), True, 0
+        self.due, self.live, self.is_up, self.outages = set(), set(), True, 0
         super().__init__(folder, nodes)
 
     def apply_updates(self, fields=IF_NEEDED | REPAIR, **spec):
@@ -28,6 +28,7 @@ class Scripted(Fleet, HealthWorld):
             code, message = 2, '{"result":"unknown","message":"the mirror is down"}'
         elif mode == "inspect" and node in self.due:
             code, message = 1, '{"result":"differs","changes":[{"item":"osUpdates[libc]","interrupt":true}]}'
+            message = message.replace("true", "false") if node in self.live else message
         elif mode == "config" and self.outages:
             code, self.outages = 69, self.outages - 1
         elif mode == "config":
