@@ -42,6 +42,14 @@ def test_what_the_node_runs_on_is_left_out_unless_it_is_included(tools, tree, so
     assert name in pending(tools, include=[f"{name[:4]}*"])
 
 
+@pytest.mark.parametrize("architecture", ["", ":i386"])
+def test_an_exact_name_matches_the_package_in_every_architecture(tools, source, architecture):
+    """DAY-2"""
+    source.offered = {f"{name}{architecture}": "1" for name in ("kubelet", "libc6", "libc6-dev")}
+    assert pending(tools, exclude=["libc6"]) == [f"libc6-dev{architecture}"]
+    assert f"kubelet{architecture}" in pending(tools, include=["kubelet"])
+
+
 def test_a_version_that_another_package_declares_stays(tools, source):
     """DAY-2: the two packages would otherwise undo each other."""
     tools.packages("apt-get", **{"openssl=1.0": ("openssl", "a.service")})
