@@ -114,7 +114,7 @@ async def test_a_deferred_node_keeps_its_slot_until_its_uncordon_is_stored(fleet
     assert serving(fleet) == [True, False]
 
 
-@pytest.mark.parametrize("is_first", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("is_first", [False, True])
 @on_fleet(3)
 async def test_deferrals_do_not_spread_an_unchecked_package_that_needs_no_drain(fleet, is_first):
     """DRN-4, GUA-1, GUA-4."""

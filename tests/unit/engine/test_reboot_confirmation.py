@@ -6,6 +6,7 @@ import pytest
 
 from nodewright.api import keys
 from nodewright.engine.disruption.reboot_budgets import reboot_is_in_progress
+from nodewright.engine.node.reboot_requests import is_back
 from nodewright.model.pick import pick_of
 from tests.unit.engine.cluster import CR_NAME
 from tests.unit.engine.world import SETTINGS, World, package
@@ -66,17 +67,15 @@ def test_nothing_goes_on_until_the_node_is_ready_under_a_new_boot_id():
 def test_a_new_boot_id_completes_no_reboot_until_the_node_is_ready(job, ready):
     """SAF-5, UNA-6."""
     world = shutting_down()
-    reboot = world.job(REBOOT)
+    reboot, request = world.job(REBOOT), pick_of(CR_NAME, world.nodes["n1"]).reboot
     world.boot("n1", "new", ready=ready)
     if job == "deleted":
         world.jobs.clear()
         world.pods.clear()
     later(world, 10)
     assert world.stages("n1") == {"kernel|1.0.0": "interrupt/in_progress"}
-    assert (
-        pick_of(CR_NAME, world.nodes["n1"]).reboot is not None,
-        reboot_is_in_progress(world.nodes["n1"], reboot),
-    ) == (True, True)
+    assert reboot_is_in_progress(world.nodes["n1"], reboot)
+    assert not is_back(request, world.nodes["n1"])
 
 
 @pytest.mark.parametrize("edit", [{"image": "ghcr.io/x/other"}, {"env": [{"name": "LEVEL", "value": "2"}]}])
