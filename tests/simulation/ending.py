@@ -9,7 +9,7 @@ from tests.faults.reading import KEY, entries, is_done, pick, spec, status, want
 from tests.simulation.hand import CONFIGMAPS, PLANTED, Hand
 from tests.simulation.scenario import Scenario
 
-_AFTER_A_DELETION = {"nodeState", "version", "autoTaint", "runtimeRequiredCordon"}
+_AFTER_A_DELETION = {"nodeState", "version", "autoTaint", "runtimeRequiredCordon", "pastReboots"}
 _AFTER_A_ROLLOUT = _AFTER_A_DELETION | {"status", "pick", "history"}
 
 

@@ -121,6 +121,11 @@ def test_the_seeds_that_found_a_bug_stay_sound():
     )
 
 
+def test_crashes_after_a_change_stop_it_and_an_outage_or_a_rename_does_not():
+    """UNA-10, HLT-6, CHG-12."""
+    assert_sound("case/crashes", "case/zone-outage-in-a-soak", "case/renamed", "--tell")
+
+
 def test_a_change_that_loses_its_pick_around_its_reboot_still_ends_as_a_whole_canary():
     """RVT-3, GUA-4, GUA-5, INS-7."""
     assert_sound("protected/rebooting/forced-sync", "protected/post-interrupt/revert-selector", "--tell")

@@ -14,6 +14,7 @@ from tests.simulation.combined.scenario import (
     nodewright,
     package,
     windows,
+    with_updates,
 )
 
 _TOGETHER = {"racks": {"topology": {"key": "rack", "maxDomains": 1, "together": True}}}
@@ -229,4 +230,41 @@ CASES |= {
         _gpu(2, drainConfig=_DEFERS), _at("", "dns-on-one-node", 0, node="n0"), policies=_TOGETHER
     ),
     "drain-blocked-lower-budget": _case(_gpu(4), _at("", "pdb", 0, seconds=200), _at("draining", "edit-budget")),
+}
+
+_ROLLS_BACK = _SOAKS | {"onHalt": "Rollback"}
+_FIRST = {"driver": driver("1.0.0")}
+_UPDATES = with_updates(_EARLIER["driver"])
+_LOCK_UPS, _CRASHES = _at("complete", "changed-nodes-lock-up"), _at("complete", "changed-nodes-crash")
+CASES |= {
+    "lock-ups": _case(_gpu(1), _LOCK_UPS),
+    "lock-ups-that-end": _case(_gpu(1), _LOCK_UPS | {"seconds": 400}, self_healing=True),
+    "lock-ups-of-a-finished-fleet": _case(_gpu(4), _LOCK_UPS | {"seconds": 400}, self_healing=True),
+    "lock-ups-and-a-rollback": _case(_gpu(1, health=_SOAKS), _LOCK_UPS, _at("", "rollback", 600), installed=_FIRST),
+    "crashes": _case(_gpu(1, health=_SOAKS), _CRASHES),
+    "crashes-and-a-fix": _case(_gpu(1, health=_SOAKS), _CRASHES, _at("", "edit-version", 600), self_healing=True),
+    "zone-outage-in-a-soak": _case(
+        _gpu(2, health=_ROLLS_BACK), _at("soaking", "zone-outage", 30), installed=_FIRST, unattended=True
+    ),
+    "zone-outage-after-two-passes": _case(
+        _gpu(1, health=_ROLLS_BACK), _at("complete", "zone-outage", 350), installed=_FIRST, unattended=True
+    ),
+    "device-plugin-outage-in-a-soak": _case(
+        _gpu(1, health=_ROLLS_BACK), _at("soaking", "device-plugin-outage", 30), installed=_FIRST, unattended=True
+    ),
+    "device-plugin-outage-hides-a-bad-driver": _case(
+        _gpu(1, health=_SOAKS), _at("verifying", "device-plugin-outage"), harm=_LOSES_GPUS
+    ),
+    "renamed": _case(_gpu(1), _at("complete", "rename", 20), self_healing=True),
+    "deleted-beside-a-predecessor": _case(
+        _gpu(4), _at("complete", "predecessor"), _at("", "delete-and-uninstall", 8), self_healing=True
+    ),
+} | {
+    f"updates-behind-sequencing-{sequencing}": _case(
+        _gpu(2, _UPDATES) | {"kernel": kernel(interruptionBudget={"count": 1}, health=_SOAKS, sequencing=sequencing)},
+        *(_at("", "drift-file", 0, node=node) for node in ("n1", "n2", "n3")),
+        installed={"driver": _UPDATES},
+        unattended=True,
+    )
+    for sequencing in ("node", "all")
 }

@@ -16,7 +16,7 @@ from controller_runtime.testing.workload_pods import disruption_budget, owned_po
 from nodewright.cli.failure import CommandFailed
 from tests.faults.reading import KEY
 from tests.simulation.combined.judge.record import Host
-from tests.simulation.combined.scenario import MAIN, Spec, declaration, freeze, health, kernel, package
+from tests.simulation.combined.scenario import MAIN, RENAMED, Spec, declaration, freeze, health, kernel, package
 from tests.simulation.hand import merged
 
 if TYPE_CHECKING:
@@ -130,6 +130,16 @@ async def delete_and_uninstall(world: "World", host: Host, seconds: float) -> No
     if (rollout := world.record.rollouts.get(MAIN)) is not None:
         await world.kubectl.apply(MAIN, merged(rollout.manifest, _driver(uninstall={"enabled": True})))
         world.hand.delete_cr(MAIN)
+
+
+@event
+async def rename(world: "World", host: Host, seconds: float) -> None:
+    """A GitOps tool creates the NodeWright under another name, and prunes the old one, which would uninstall."""
+    rollout = world.record.rollouts.get(MAIN)
+    if rollout is None or rollout.deleting or _is_declared(world.scenario.crs[MAIN]):  # `agents` knows only MAIN
+        return
+    await delete_and_uninstall(world, host, seconds)
+    world.hand.create_cr(RENAMED, rollout.manifest)
 
 
 @event

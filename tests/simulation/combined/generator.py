@@ -8,6 +8,7 @@ from random import Random
 
 from tests.simulation import scenario as faults
 from tests.simulation.combined.events import DRIFTS, EVENTS, LONG
+from tests.simulation.combined.incidents import INCIDENTS
 from tests.simulation.combined.machines import HARMS, TRAITS
 from tests.simulation.combined.noise import NOISE
 from tests.simulation.combined.scenario import (
@@ -52,7 +53,7 @@ def draw(seed: int, *, is_quiet: bool = False) -> Combined:
     """Every fourth seed is a good package on a mixed, autoscaled or spot fleet."""
     nodes = [f"n{number}" for number in range(Random(seed).choice([3, 4, 4, 5]))]
     scenario = Combined(seed=seed, nodes=nodes, crs={}, unattended=seed % 4 == 3)
-    for feature in FEATURES if is_quiet else (*FEATURES, _tolerance, _noise, _drains):
+    for feature in FEATURES if is_quiet else (*FEATURES, _tolerance, _noise, _drains, _incidents):
         scenario = feature(Random(f"{feature.__name__} {seed}"), scenario) or scenario
     return scenario
 
@@ -189,7 +190,7 @@ def _events(rnd: Random, scenario: Combined) -> None:
     moments += ["approval"] * ("approveAfter" in spec.get("health", {}))
     # Ranking each event by a number of its own keeps most seeds as they are when an event is added.
     names = sorted(
-        HARMLESS if scenario.unattended else EVENTS.keys() - DRIFTS - set(NOISE),
+        HARMLESS if scenario.unattended else EVENTS.keys() - DRIFTS - {*NOISE, *INCIDENTS},
         key=lambda it: Random(f"{it} {scenario.seed}").random(),
     )
     for name in names[: rnd.choice([0, 1, 2, 2, 3, 4])]:
@@ -284,6 +285,12 @@ def _noise(rnd: Random, scenario: Combined) -> None:
         elif name != "registry-outage" or "slow-tools" not in str(scenario.traits):  # it needs its whole timeout
             moment = rnd.choice(["soaking", "soaking", "soaking", "verifying", "interrupt", "config", "waiting"])
             scenario.noise.append({"moment": moment, "at": round(rnd.uniform(0.1, 40), 2), "do": name})
+
+
+def _incidents(rnd: Random, scenario: Combined) -> None:
+    if not scenario.unattended and rnd.random() < 0.3:
+        when = {"moment": rnd.choice(["verifying", "soaking", "complete"]), "at": round(rnd.uniform(0.1, 40), 2)}
+        scenario.noise.append({**when, "do": rnd.choice(INCIDENTS), "seconds": rnd.choice([100, 400, LONG])})
 
 
 FEATURES = (

@@ -12,7 +12,7 @@ from nodewright.model.times import rfc3339
 from tests.faults.reading import KEY
 from tests.simulation.combined.events import lose_label
 from tests.simulation.combined.judge.record import Content, Host, Run
-from tests.simulation.combined.scenario import GPU, MAIN, POOL
+from tests.simulation.combined.scenario import GPU, MAIN, POOL, RENAMED
 
 if TYPE_CHECKING:
     from tests.simulation.combined.world import CombinedWorld
@@ -238,7 +238,7 @@ class Machines(Ledger):
             self._world.reach("verifying", host)
 
     def _interrupted(self, host: Host, cr: str, package: str) -> None:
-        skips = (cr, package) == (MAIN, "driver") and self._effect(host) == "skips-reboot"
+        skips = package == "driver" and self._effect(host) == "skips-reboot"
         if skips:
             host.ailments["reboot"] = host.disturbances["harm"] = self._record.now
         host.pending = {k: kind for k, kind in host.pending.items() if k[0] != cr or (kind == "reboot" and not skips)}
@@ -262,7 +262,7 @@ class Machines(Ledger):
     # --- harm
 
     def _effect(self, host: Host) -> str:
-        return self.effect_of(host, host.installed.get((MAIN, "driver")))
+        return self.effect_of(host, host.installed.get((RENAMED, "driver"), host.installed.get((MAIN, "driver"))))
 
     def effect_of(self, host: Host, content: Content | None) -> str:
         """What this driver does to the host."""
@@ -319,7 +319,7 @@ class Machines(Ledger):
         if ailment != "gpus" or not self._has(host.name, "cpu-only"):
             self._world.note(f"the driver breaks the {ailment} of {host.name}")
             if ailment == "gpus" and ailment not in host.ailments:
-                host.lost_gpu_at_rest = not host.changes
+                host.lost_gpu_during = tuple(host.changes)
             host.disturbances["harm"] = host.ailments[ailment] = self._record.now
             self._world.loop.call_soon(self._report, host)
 

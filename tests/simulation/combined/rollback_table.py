@@ -14,7 +14,7 @@ In the `back-*` rows the moment is one of the rollback, which follows a failure 
 
 from dataclasses import replace
 
-from tests.simulation.combined import noise  # noqa: F401 - it adds its events, and those of `neighbours`
+from tests.simulation.combined import incidents, noise  # noqa: F401 - they add their events, and those of `neighbours`
 from tests.simulation.combined.events import DRIFTS, EVENTS
 from tests.simulation.combined.predictions import PREDICTIONS
 from tests.simulation.combined.scenario import MAIN, Combined, Spec, declared, driver, health, nodewright, package

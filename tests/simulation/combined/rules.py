@@ -50,7 +50,8 @@ class Rules:
         is_again = before and before.get("completed") and before["rollout"] == after["rollout"] and not host.rerun
         if is_due and is_serial and is_alone and is_again:
             yield f"DAY-3 round: {cr} selects {host.name} for a second update without a new first batch"
-        protects = rollout.spec.get("workloads", {}).get("protectFromAutoscalers")
+        is_checked = rollout.health and record.sees(rollout.edited_at) and cordons
+        protects = rollout.spec.get("workloads", {}).get("protectFromAutoscalers", is_checked)
         if protects and rollout.selects(host) and not host.node.metadata.annotations.keys() >= _AUTOSCALERS:
             yield f"WRK-9 autoscalers: {cr} selects {host.name} without protecting it"
         if rollout.spec.get("prePullImages") and not (before or entries(old, cr) or host.is_new):

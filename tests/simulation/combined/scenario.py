@@ -10,6 +10,7 @@ from tests.simulation.scenario import Scenario
 Spec = dict[str, Any]
 MAIN = "gpu"
 """The NodeWright that events edit. Its package `driver` is the one that can be harmful."""
+RENAMED = "renamed"
 GPU = "nvidia.com/gpu"
 POOL = {"pool": "a"}
 BEGIN = 180

@@ -48,6 +48,7 @@ _NEED_GUARDS = {
     "regroup",
     "daemon-set-update",
     "broken-beforehand",
+    "device-plugin-outage",
 }
 _GUARDS = {
     "deploymentPolicy": "policy",

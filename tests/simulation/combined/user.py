@@ -155,6 +155,7 @@ class User:
         if "approve" in words:
             rollout.approved_at = self._record.now
         if "resume" in words:
+            rollout.resumed_at = self._record.now
             rollout.failed = {h: at for h, at in rollout.failed.items() if h.gone_at is None and rollout.selects(h)}
         for host in self._record.nodes():
             if host.name in words:

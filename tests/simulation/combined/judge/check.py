@@ -58,6 +58,10 @@ class Check:
         """The operator reports the node as complete."""
         return ()
 
+    def failed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
+        """The operator reports the node as erroring."""
+        return ()
+
     def revised(self, rollout: Rollout) -> Problems:
         return ()
 

@@ -35,7 +35,7 @@ class Evidence(Check):
 
     def _healthy(self, rollout: Rollout, host: Host, what: str) -> Problems:
         for check, since in rollout.ailments(host).items():
-            is_baseline = check == "gpus" and host.lost_gpu_at_rest and host.gpus != "0"
+            is_baseline = check == "gpus" and rollout.name not in host.lost_gpu_during and host.gpus != "0"
             if self.record.excuses("lower-baseline", is_baseline):
                 continue
             if self.record.known(since, after=PROBE_INTERVAL if check == "probe" else 0):

@@ -11,10 +11,13 @@ from tests.simulation.combined.judge.approvals import Approvals
 from tests.simulation.combined.judge.bad_changes import BadChanges
 from tests.simulation.combined.judge.budget import Budget
 from tests.simulation.combined.judge.check import Start
+from tests.simulation.combined.judge.deletions import Deletions
 from tests.simulation.combined.judge.evidence import Evidence
 from tests.simulation.combined.judge.failures import Failures
 from tests.simulation.combined.judge.neighbours import Neighbours
+from tests.simulation.combined.judge.nodes_down import NodesDown
 from tests.simulation.combined.judge.order import Order
+from tests.simulation.combined.judge.outages import Outages
 from tests.simulation.combined.judge.reasons import Reasons
 from tests.simulation.combined.judge.reboots import Reboots
 from tests.simulation.combined.judge.record import Change, Host, Record, Rollout, Run, matches
@@ -39,6 +42,9 @@ CHECKS = (
     Neighbours,
     Reverts,
     Reboots,
+    NodesDown,
+    Outages,
+    Deletions,
     Alarms,
     Failures,
 )
@@ -194,6 +200,8 @@ class Observer:
                 self._note(f"{host.name} reads {reported or 'nothing'} for {name}")
             if reported == "erroring" and change is not None and change.back_at and not host.ready:
                 change.failed_in_soak = True
+            if reported == "erroring" and change is not None:
+                self.call("failed", rollout, host, change)
             if reported == "complete" and change is not None:
                 self.call("completed", rollout, host, change)
         self._close_if_over(rollout, host)
@@ -213,6 +221,8 @@ class Observer:
         change = host.changes.setdefault(rollout.name, Change(record.now, host.is_new, in_batch=False))
         if change.begun_at is None and not host.is_new:
             change.ailing_before |= host.failing
+            has_updates = "osUpdates" in str(rollout.spec) and host.seen_drift == {"file"}
+            change.is_update = has_updates and not rollout.missing(host)
         start = Start(rollout, host, joins=not change.in_batch, disrupts=disrupts and not change.may_disrupt)
         if start.joins or start.disrupts:
             change.started_at, change.in_batch, change.back_at = record.now, True, None

@@ -15,6 +15,8 @@ class Order(Check):
                 continue
             if not record.known(max(earlier.edited_at, host.disturbed_at), at=run.ordered_at):
                 continue
+            if host.changes[rollout.name].is_update and self._is_idle(earlier, host):
+                continue
             if self._is_pending(earlier, host) and not record.excuses("held-predecessor", self._yields(earlier, host)):
                 yield f"ROL-17 order: {run.stage} of {rollout.name} runs on {host.name} before {earlier.name}"
             behind = (each for each in record.nodes() if record.known(each.disturbed_at, at=run.ordered_at))
@@ -22,6 +24,11 @@ class Order(Check):
                 is_claimed = bool(record.policies_of(host)) and host.cordoned  # BUD-10
                 if not record.excuses("barrier-passed", is_claimed or self._yields(earlier, host)):
                     yield f"ROL-17 barrier: {rollout.name} runs on {host.name} before {earlier.name} is complete"
+
+    def _is_idle(self, earlier: Rollout, host: Host) -> bool:
+        """DAY-3: whether the predecessor lets recurring work pass."""
+        is_at_work = host.cordoned_by(earlier.name) or any(each.cr == earlier.name for each in host.running.values())
+        return not (is_at_work or earlier.paused or earlier.spec.get("sequencing") == "all")
 
     def _is_pending(self, earlier: Rollout, host: Host) -> bool:
         """Whether the host lacks a version, or is in a change. A new configuration may still wait at its gate."""

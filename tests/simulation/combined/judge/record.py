@@ -93,6 +93,8 @@ class Change:
     ailing_before: set[str] = field(default_factory=set)
     """The checks that the node failed before its first stage."""
     failed_in_soak: bool = False
+    is_update: bool = False
+    """The node had all packages, and lacked only an OS update."""
 
 
 @dataclass(eq=False)
@@ -115,8 +117,8 @@ class Host:
     changes: dict[str, Change] = field(default_factory=dict)
     ailments: dict[str, float] = field(default_factory=dict)
     """What is wrong and since when, by the name of the health check that can detect it."""
-    lost_gpu_at_rest: bool = False
-    """Its ailment `gpus` began between two changes, so the next baseline is lower."""
+    lost_gpu_during: tuple[str, ...] = ()
+    """The NodeWrights that were changing it when a driver cost it a GPU. Any other takes a lower baseline."""
     obstacles: dict[str, float] = field(default_factory=dict)
     """Since when `busy`, `pdb`, `hook` or `pull` has stood in the way of a change."""
     drift: set[str] = field(default_factory=set)
@@ -267,6 +269,7 @@ class Rollout:
     """The rollback is that of the deleted NodeWright, whose revisions are gone."""
     needed_approval: bool = False
     """It was waiting for an approval when its deletion began."""
+    resumed_at: float = NEVER
 
     @property
     def rank(self) -> tuple[int, str]:
@@ -424,6 +427,11 @@ class Record:
         for host in self.nodes():
             for name, change in list(host.changes.items()):
                 yield self.rollouts[name], host, change
+
+    def unchanged(self, rollout: Rollout) -> list[Host]:
+        """The nodes that wait for the change, and that nobody has taken out of service."""
+        waiting = (each for each in self.nodes() if rollout.selects(each) and rollout.missing(each))
+        return [it for it in waiting if not (it.changes or it.cordoned or it.tainted or it.ignored or it.is_new)]
 
     def compartment(self, rollout: Rollout, host: Host) -> Spec:
         """The host's compartment, which may have a `name`, a `budget` and a `strategy`."""
