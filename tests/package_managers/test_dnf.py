@@ -32,6 +32,14 @@ def test_another_repository_is_named_included_or_unread_but_the_distributions_is
     assert (dnf.inspect().result, dnf.stage()[0]) == ("unknown", 69)
 
 
+def test_an_ordinary_update_after_an_installed_fix_is_not_withheld(dnf):
+    dnf.start({"tool": ""})
+    dnf.publish(2, {"tool": ""})
+    dnf.publish(1, {"tool": ""})
+    found = dnf.inspect()
+    assert (found.result, found.withheld, items(dnf.inspect(scope="All"))) == ("same", 0, ["tool"])
+
+
 def test_subpackages_that_obsolete_an_earlier_version_are_installed(dnf):
     lines = "Requires: grub2-common = %{version}\nObsoletes: grub2-tools < %{version}-1"
     packages = {"grub2-common": "", "grub2-tools": lines, "grub2-tools-minimal": lines}

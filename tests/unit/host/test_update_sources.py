@@ -24,6 +24,8 @@ def with_dnf(tools, *, updates="", rated=("base",)):
             table = (RECORDED / "dnf-plan.txt").read_text().replace("-at-all ", "-at-all\n ").splitlines(keepends=True)
             left_out = ("up-rival", "up-victim", "kubelet-up") if "--exclude=up-rival" in words else ()
             return 1, "".join(line for line in table if not any(each in line for each in left_out))
+        if "check-update" in words:
+            return 100, updates.replace("=", "").replace(" ", ".noarch ")
         return "=glibc base\n=tool extra\n" if "--refresh" in words else updates if "--security" in words else ""
 
     for each in rated:

@@ -51,6 +51,10 @@ class Dnf:
             raise NoAnswerError("dnf has no repository with packages; enable one, or register the host")
         offer = Offer(unrated=self._unrated(available) if self.only_security else {}, unread=dict(self._unread))
         offer.versions = dict(self._query("evr", "--upgrades", "--latest-limit=1", *self._scope, *_WITH_HELD))
+        if self.only_security and offer.versions:  # `repoquery` also counts advisories that are installed already
+            result = self._ask("-qy", "check-update", "--security", *_WITH_HELD)
+            due = re.findall(r"^(\S+)\.\w+\s", result.out if result.code == 100 else output_of(result), re.MULTILINE)
+            offer.versions = {name: version for name, version in offer.versions.items() if name in due}
         offer.causes = self._settings(offer.versions) if offer.versions else {}
         release = " ".join(map(self.machine.text, _RELEASE_FILES))
         if pinned := re.search(r"\d+(\.\d+)+", release):

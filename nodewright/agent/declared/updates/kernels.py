@@ -75,8 +75,11 @@ def _release(image: Update) -> str:
 
 def _parts(image: Update, updates: Sequence[Update]) -> list[Update]:
     """Return the packages of a plan that are only for this kernel."""
-    release = _release(image)
-    return [each for each in updates if not each.before and release in (each.after if each.architecture else each.name)]
+    release, new = _release(image), [each for each in updates if not each.before]
+    if not image.architecture:
+        return [each for each in new if release in each.name]
+    own = [each for each in new if each.name.startswith("kernel") and each.after == image.after]
+    return own + [each for each in new if each.name.startswith("kmod-") and release.partition(".el")[0] in each.name]
 
 
 def _surplus(machine: Machine, manager: Manager, room: int, is_kept: Callable[[str], bool]) -> dict[str, list[str]]:
