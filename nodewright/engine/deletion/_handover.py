@@ -2,6 +2,7 @@
 
 from nodewright.api import keys
 from nodewright.api.nodewright import Package
+from nodewright.engine.node.if_needed import is_unstarted
 from nodewright.engine.node.owed import is_through
 from nodewright.engine.rollout.predecessors import is_deleting, selects, sort_key
 from nodewright.model import node_state
@@ -54,12 +55,7 @@ def _is_identical(own: Package, other: Package) -> bool:
 
 
 def _is_installed(entry: Entry, package: Package) -> bool:
-    """Whether the node has finished this version, and has not begun its uninstall."""
+    """Whether the node is in the middle of neither a change nor the uninstall. It may still wait for an edit."""
     is_waiting = entry.at(Stage.UNINSTALL, State.IN_PROGRESS) and not entry.run
     before = with_kept_progress(entry) if is_waiting else entry
-    return (
-        before is not None
-        and before.version == package.version
-        and not before.unconfirmed
-        and is_through(before, package)
-    )
+    return before is not None and not before.unconfirmed and (is_through(before, package) or is_unstarted(before))

@@ -77,3 +77,15 @@ def test_of_an_upgrade_and_an_uninstall_that_are_planned_concurrently_only_one_s
         for name, plan in [(each, world.plan(each)) for each in sorted(world.crs, key=first.__ne__)]:
             world.apply(name, plan)
     assert len(world.running("old") + world.running("early")) == 1
+
+
+@pytest.mark.parametrize("edit", [{"version": "2.0.0"}, {"configMap": {"a": "b"}}])
+def test_a_rename_in_the_middle_of_a_rollout_takes_nothing_from_the_waiting_nodes(world, edit):
+    """CHG-12."""
+    declare(world, "old", more={"health": {"approveAfter": [1]}}, **edit)
+    world.wait(100)
+    assert world.statuses("old") == {"a": "complete", "b": "waiting"}
+    declare(world, "new", **edit)
+    world.delete_cr("old")
+    world.run()
+    assert (world.ran("uninstall"), list(world.crs)) == ("", ["new"])
