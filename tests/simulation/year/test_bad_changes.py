@@ -11,8 +11,6 @@ from tests.simulation.year.cluster import DAY, HOUR, MINUTE, story
 from tests.simulation.year.host import Host
 from tests.simulation.year.recipes import DRIVER, NEW_DRIVER, OLD_DRIVER, SYSCTLS, UPDATES, driver, with_host
 
-pytestmark = pytest.mark.slow
-
 
 def loses_gpus_with_the_new_driver(host):
     if host.driver == NEW_DRIVER:
@@ -54,6 +52,7 @@ async def test_a_sysctl_that_cuts_nodes_off_a_little_later_takes_at_most_the_bud
     assert not cluster.is_ready("sysctls")
 
 
+@pytest.mark.slow
 @story(6)
 async def test_a_kernel_that_panics_every_hour_reaches_at_most_two_nodes(cluster):
     async def panic(host):
@@ -66,7 +65,7 @@ async def test_a_kernel_that_panics_every_hour_reaches_at_most_two_nodes(cluster
     await cluster.until("Sun 07:00")
 
     assert 1 <= len(cluster.patched) <= 2
-    assert cluster.pages
+    assert [each.until for each in cluster.pages] == [None]
 
 
 @story(6)
@@ -92,6 +91,7 @@ async def test_node_repair_feeds_at_most_two_nodes_to_a_kernel_that_never_boots(
     assert cluster.pages
 
 
+@pytest.mark.slow
 @story(10)
 async def test_no_node_starts_after_a_replica_that_the_update_broke_has_blocked_a_drain(cluster):
     def never_starts(step):
@@ -108,6 +108,7 @@ async def test_no_node_starts_after_a_replica_that_the_update_broke_has_blocked_
     assert cluster.pages
 
 
+@pytest.mark.slow
 @story(5)
 async def test_a_rollback_continues_past_a_node_that_does_not_boot(cluster):
     await cluster.running(DRIVER, driver(NEW_DRIVER))
@@ -121,6 +122,7 @@ async def test_a_rollback_continues_past_a_node_that_does_not_boot(cluster):
     assert dead.name in cluster.condition("gpu-driver", "Stalled")
 
 
+@pytest.mark.slow
 @story(33)
 async def test_passes_in_one_compartment_excuse_no_failed_canary_in_another(cluster):
     def in_compartments(recipe):
@@ -144,6 +146,7 @@ async def test_passes_in_one_compartment_excuse_no_failed_canary_in_another(clus
     assert cluster.condition("gpu-driver", "Stalled")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_needed_on_all", [True, False])
 @story(4)
 async def test_the_passes_of_last_week_excuse_no_node_that_this_weeks_kernel_kills(cluster, is_needed_on_all):
@@ -162,6 +165,7 @@ async def test_the_passes_of_last_week_excuse_no_node_that_this_weeks_kernel_kil
     assert cluster.pages
 
 
+@pytest.mark.slow
 @story(3)
 async def test_a_canary_passes_only_after_a_whole_soak_without_a_crash(cluster):
     canary = cluster.nodes[0]
@@ -174,6 +178,7 @@ async def test_a_canary_passes_only_after_a_whole_soak_without_a_crash(cluster):
     assert (cluster.approved, cluster.reached) == ([], [canary])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["policy", "budget"])
 @story(2)
 async def test_an_automatic_rollback_names_the_unreachable_node_immediately(cluster, limit):

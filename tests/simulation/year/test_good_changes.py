@@ -21,23 +21,53 @@ from tests.simulation.year.recipes import (
     with_host,
 )
 
-pytestmark = pytest.mark.slow
 
-
-@pytest.mark.parametrize("recipes", ["merged", "separate"])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("recipes", "most_reboots"),
+    [([with_host(UPDATES, maxUptime="720h")], 1), ([FLEET, UPDATES, UPTIME, KURED], 2)],
+    ids=["merged", "separate"],
+)
 @story(3)
-async def test_three_reasons_for_a_reboot_cost_each_node_one(cluster, recipes):
-    chosen = [with_host(UPDATES, maxUptime="720h")] if recipes == "merged" else [FLEET, UPDATES, UPTIME, KURED]
-    await cluster.running(*chosen)
+async def test_three_reasons_for_a_reboot_take_one_node_down_at_a_time(cluster, recipes, most_reboots):
+    """Admission warns about the separate recipes: a reboot that precedes the updates cannot serve them too."""
+    await cluster.running(*recipes)
     for host in cluster.nodes:
         host.booted_at -= 31 * DAY
         host.request_reboot()
     cluster.publish_kernel()
     await cluster.until("Sun 07:00")
 
-    assert (cluster.patched, cluster.most_out, cluster.reboots, cluster.pages) == (cluster.nodes, 1, 3, [])
+    assert (cluster.patched, cluster.most_out, cluster.pages) == (cluster.nodes, 1, [])
+    assert max(host.reboots for host in cluster.nodes) <= most_reboots
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("approved_at", ["cordoned", "config"])
+@story(3, start="Sat 16:00")
+async def test_a_driver_takes_its_turn_on_a_host_whose_kernel_is_being_replaced(cluster, approved_at):
+    await cluster.running(FLEET, DRIVER, UPDATES)
+    cluster.approves, mismatched = False, []
+    second, pod = cluster.nodes[1], "/api/v1/namespaces/default/pods/slow-0"
+    slow, budget = app("slow", 1, needs=1)
+    slow["metadata"]["ownerReferences"] = []
+    Apps(cluster, [slow, budget])
+    cluster.on("cordoned", lambda _: cluster.workloads.go(pod), second, after=3 * MINUTE, once=True)
+    cluster.on(approved_at, lambda _: cluster.command("approve gpu-driver"), second, once=True)
+    cluster.on("upgrade", lambda host: host.kernel != host.next_kernel and mismatched.append(host), after=10)
+    await cluster.apply(driver(NEW_DRIVER))
+    await cluster.until("Sat 23:00")
+    cluster.publish_kernel()
+    await cluster.reach(lambda: second.driver == NEW_DRIVER and second.serves)
+    await cluster.wait(20 * MINUTE)
+    assert second.node.metadata.annotations["nodewright.nvidia.com/status_gpu-driver"] == "in_progress", "it soaks"
+    await cluster.until("Sun 07:00")
+
+    assert cluster.with_driver(NEW_DRIVER) == cluster.patched == cluster.nodes
+    assert (mismatched, cluster.reboots, cluster.most_out, cluster.pages) == ([], 6, 1, [])
+
+
+@pytest.mark.slow
 @story(6, start="Sat 12:00")
 async def test_a_driver_that_awaits_approval_over_the_weekend_holds_no_update(cluster):
     await cluster.running(*THE_SET)
@@ -50,6 +80,7 @@ async def test_a_driver_that_awaits_approval_over_the_weekend_holds_no_update(cl
     assert len(cluster.with_driver(NEW_DRIVER)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_tainted", [True, False])
 @story(3, start="Tue 06:00")
 async def test_a_node_that_joins_on_tuesday_has_its_settings_within_an_hour(cluster, is_tainted):
@@ -71,6 +102,7 @@ async def test_a_new_node_is_prepared_before_it_serves(cluster):
     assert (new.driver, new.has("sysctls"), new.has("block-module")) == (OLD_DRIVER, True, True)
 
 
+@pytest.mark.slow
 @story(40)
 async def test_a_machine_that_hangs_in_its_firmware_keeps_no_other_from_its_updates(cluster):
     await cluster.running(UPDATES)
@@ -111,6 +143,7 @@ async def test_a_device_plugin_that_is_down_everywhere_withdraws_no_driver(clust
     assert (cluster.with_driver(NEW_DRIVER), cluster.reboots, cluster.out) == (cluster.nodes, 8, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 @story(8)
 async def test_a_driver_finishes_while_the_provider_replaces_every_node(cluster, seed):
@@ -129,6 +162,7 @@ async def test_a_driver_finishes_while_the_provider_replaces_every_node(cluster,
     assert (cluster.with_driver(OLD_DRIVER), cluster.out, cluster.pages) == (cluster.nodes, [], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("recipe", [UPDATES, DRIVER, SYSCTLS])
 @story(8, start="Sat 21:50")
 async def test_a_page_names_the_last_node_if_it_was_dead_from_the_start(cluster, recipe):
@@ -143,6 +177,7 @@ async def test_a_page_names_the_last_node_if_it_was_dead_from_the_start(cluster,
     assert dead.name in cluster.condition(name, "Stalled")
 
 
+@pytest.mark.slow
 @story(5, start="Sat 12:00")
 async def test_a_node_that_is_cordoned_by_hand_holds_no_updates_in_silence(cluster):
     await cluster.running(*THE_SET)
@@ -155,6 +190,7 @@ async def test_a_node_that_is_cordoned_by_hand_holds_no_updates_in_silence(clust
     assert cluster.out == [cordoned]
 
 
+@pytest.mark.slow
 @story(3)
 async def test_no_etcd_node_reboots_while_another_is_dead(cluster):
     for host in cluster.nodes:
@@ -166,9 +202,11 @@ async def test_no_etcd_node_reboots_while_another_is_dead(cluster):
     await cluster.wait(4 * HOUR)
     assert cluster.reboots == 0
 
+    up = []
+    cluster.on("cordoned", lambda _: up.append(sum(host.is_up for host in cluster.nodes)))
     await cluster.nodes[2].start()
     await cluster.wait(4 * HOUR)
-    assert (cluster.reboots, cluster.most_out, cluster.out) == (3, 1, [])
+    assert (cluster.reboots, up, cluster.out) == (3, [3, 3, 3], [])
 
 
 @story(3)
@@ -188,6 +226,7 @@ async def test_a_drain_is_retried_for_a_primary_that_moves_only_under_a_cordon(c
     assert (cluster.patched, cluster.out, len(attempts)) == (cluster.nodes, [], 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_needed_on_all", [True, False])
 @story(3)
 async def test_a_temporary_cordon_of_the_second_weeks_canary_fails_no_node(cluster, is_needed_on_all):

@@ -22,9 +22,8 @@ from tests.simulation.year.recipes import (
     with_host,
 )
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 8, 40])
 @story(start="Sat 15:00")
 async def test_the_set_applied_in_one_go_finishes_in_the_first_window(cluster, nodes):
@@ -39,6 +38,7 @@ async def test_the_set_applied_in_one_go_finishes_in_the_first_window(cluster, n
     assert cluster.longest_outage < 30 * MINUTE
 
 
+@pytest.mark.slow
 @story(3, start="Thu 09:00")
 async def test_nodes_reboot_only_in_the_windows_of_weeks_with_updates(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -66,6 +66,7 @@ async def test_a_cve_fix_passes_a_driver_and_updates_that_wait_for_the_window(cl
     assert (await cluster.outdated("block-module"), cluster.most_out, cluster.pages) == ([], 0, [])
 
 
+@pytest.mark.slow
 @story(3, start="Sat 18:00")
 async def test_only_an_urgent_fix_reboots_nodes_during_a_freeze(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -81,6 +82,7 @@ async def test_only_an_urgent_fix_reboots_nodes_during_a_freeze(cluster):
     assert (cluster.reboots, cluster.most_out, cluster.patched, cluster.pages) == (3, 1, [], [])
 
 
+@pytest.mark.slow
 @story(8, start="Sat 17:00")
 async def test_a_node_that_is_using_the_module_keeps_no_other_from_the_fix_or_from_updates(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -96,6 +98,7 @@ async def test_a_node_that_is_using_the_module_keeps_no_other_from_the_fix_or_fr
     assert [(each.name, user.name in each.message) for each in cluster.pages] == [("block-module", True)]
 
 
+@pytest.mark.slow
 @story(3, start="Mon 09:00")
 async def test_lost_settings_return_within_a_day_and_without_a_drain(cluster):
     await cluster.running(FLEET, CVE_FIX, SYSCTLS, UPDATES)
@@ -109,6 +112,7 @@ async def test_lost_settings_return_within_a_day_and_without_a_drain(cluster):
     assert (cluster.reached, cluster.most_out, cluster.pages) == ([host], 0, [])
 
 
+@pytest.mark.slow
 @story(8)
 async def test_a_kubelet_setting_that_cuts_nodes_off_is_reverted_and_its_fix_finishes(cluster):
     for host in cluster.nodes:
@@ -141,6 +145,7 @@ async def test_updates_go_on_after_a_bad_driver_is_rolled_back(cluster):
     assert (cluster.out, cluster.most_out) == ([], 1)
 
 
+@pytest.mark.slow
 @story(3)
 async def test_a_training_job_outlasts_one_window_and_its_node_is_patched_in_the_next(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -156,6 +161,7 @@ async def test_a_training_job_outlasts_one_window_and_its_node_is_patched_in_the
     assert cluster.longest_outage < HOUR
 
 
+@pytest.mark.slow
 @story(8)
 async def test_an_operator_that_restarts_all_night_reboots_each_node_once(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -169,6 +175,7 @@ async def test_an_operator_that_restarts_all_night_reboots_each_node_once(cluste
     assert (cluster.patched, cluster.reboots, cluster.most_out, cluster.pages) == (cluster.nodes, 8, 1, [])
 
 
+@pytest.mark.slow
 @story(3, start="Wed 06:00")
 async def test_a_pool_that_triples_on_a_weekday_serves_within_half_an_hour(cluster):
     await cluster.running(*THE_SET)
@@ -182,6 +189,7 @@ async def test_a_pool_that_triples_on_a_weekday_serves_within_half_an_hour(clust
     assert (cluster.out, cluster.pages, cluster.is_ready("security-updates")) == ([], [], True)
 
 
+@pytest.mark.slow
 @story(3)
 async def test_a_pause_in_mid_round_shows_and_a_resume_finishes_the_round(cluster):
     await cluster.running(FLEET, UPDATES)
@@ -196,6 +204,7 @@ async def test_a_pause_in_mid_round_shows_and_a_resume_finishes_the_round(cluste
     assert (cluster.patched, cluster.reboots, cluster.pages) == (cluster.nodes, 3, [])
 
 
+@pytest.mark.slow
 @story(3, start="Wed 06:00")
 async def test_deleting_one_recipe_undoes_its_settings_and_no_others(cluster):
     await cluster.running(FLEET, CVE_FIX, SYSCTLS, UPDATES)
