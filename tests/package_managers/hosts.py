@@ -62,7 +62,7 @@ class _Host:
         for name in ("null", "urandom"):
             (root / "dev" / name).unlink(missing_ok=True)
             subprocess.run(["mount", "--bind", f"/dev/{name}", self.put(f"/dev/{name}")], check=True)
-        self.sh("rm -rf /etc/apt/sources.list* /var/lib/dpkg/triggers/* /usr/bin/ischroot; mkdir -p /boot/grub")
+        self.sh("rm -rf /etc/apt/sources.list /var/lib/dpkg/triggers/* /usr/bin/ischroot; mkdir -p /boot/grub")
         self.put("/etc/machine-id", "1" * 32 + "\n")
         self.put("/proc/modules")
         self.put("/proc/uptime", "900000.0 0")

@@ -176,3 +176,15 @@ def test_live_updates_an_idle_tool_in_service_but_no_mapped_library(apt):
     assert apt.inspect(live=True).result == "same"
     apt.publish(*(deb(name, 3, "", its) for name, its in files.items()))
     assert (apt.stage(live=True, undrained=True)[0], apt.versions["rsync"]) == (75, "2")
+
+
+def test_live_sees_a_real_process(apt):
+    apt.start(deb("daemon", 1, "", {"/opt/cat": "#!"}), deb("idle", 1, "", {"/opt/idle": ""}))
+    apt.publish(deb("daemon", 2), deb("idle", 2))
+    apt.sh("cp /bin/cat /opt/cat")
+    command = ["chroot", apt.root, "sh", "-c", "cd /opt; exec ./cat /etc/machine-id -"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        (apt.root / "proc/7").symlink_to(f"/proc/{process.pid}")
+        found = apt.inspect(live=True)
+    assert (items(found), [each.interrupt for each in found.changes]) == (["daemon", "idle"], [True, False])

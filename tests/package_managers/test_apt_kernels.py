@@ -59,6 +59,9 @@ def test_a_reboot_into_another_kernel_fails(apt):
     apt.boot(OLD)
     code, message = apt.stage("post-interrupt-check")
     assert (code, f"started kernel {OLD}, expected {NEW}" in message) == (1, True)
+    apt.sh(f"dpkg -P linux-image-nvidia linux-image-{NEW}")
+    for name in ("config", "post-interrupt"):
+        apt.passes(name, undrained=True)
 
 
 @pytest.mark.parametrize("version", [65, 95])

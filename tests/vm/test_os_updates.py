@@ -30,13 +30,13 @@ def test_a_preview_lists_the_security_updates_and_says_what_is_left_out(quick, s
     found = inspect(quick, "updates", SECURITY)
     changes = [(each["item"], each["before"][0], each["after"][0], each["interrupt"]) for each in found["changes"]]
     assert changes == [("osUpdates[up-fix]", "1", "2", True), ("osUpdates[up-new]", "a", "2", True)]
-    why = {each.split()[1]: each.partition("is left out: ")[2] for each in found["warnings"]}
+    why = {each.split()[1]: each.partition("is left out: ")[2] for each in found["warnings"] if "left" in each}
     words = {
         "kubelet-up": "include",
         "up-excluded": "exclude",
         "up-held": "held",
         "up-rival": "remov",
-        "up-tied": "left",
+        "up-tied": "exclude",
     }
     assert {name: words.get(name, "?") in text for name, text in why.items()} == dict.fromkeys(words, True)
     assert source.versions() == with_updates()

@@ -241,6 +241,8 @@ def _check_kernel(invocation: Invocation, package: HostPackage, assignment: Assi
     elif assignment.interrupt == "reboot":
         with _checked_reboot.checked(package.machine, invocation.copy_dir, package.stopping):
             pass
+    else:
+        _checked_reboot.forget_earlier(package.machine, invocation.copy_dir)
 
 
 def _apply(package: HostPackage, assignment: Assignment, *, force: bool) -> Comparison:

@@ -43,5 +43,11 @@ def confirm(machine: Machine, copy_dir: str) -> None:
     durable.remove(machine.path(_note(copy_dir)))
 
 
+def forget_earlier(machine: Machine, copy_dir: str) -> None:
+    """Drop the note of a reboot that was never confirmed."""
+    if machine.text(_note(copy_dir)) and not is_pending(machine, copy_dir):
+        durable.remove(machine.path(_note(copy_dir)))
+
+
 def _note(copy_dir: str) -> str:
     return str(PurePosixPath(copy_dir).parent / _REBOOT_NOTE)

@@ -16,7 +16,7 @@ from nodewright.agent.declared.updates.manager import CACHE, _without_passwords,
 
 _NO_HOOKS: Final = f"{CACHE}/apt/no-hooks.conf"
 _HOOKS: Final = ("Pre-Invoke", "Post-Invoke", "Post-Invoke-Success", "Post-Invoke-Stats")
-_PROBLEM: Final = re.compile(r"^(?:E: (?!Some index)|W: (?=Failed to fetch|\w+ (?:error:|signature ver)))(.*)", re.M)
+_PROBLEM: Final = re.compile(r"^(?:E: (?!Some index)|W: (?=Failed to fetch))(.*)", re.MULTILINE)
 _CHANGED: Final = " changed its "
 
 
@@ -43,7 +43,7 @@ def refresh(machine: Machine, options: Sequence[str]) -> dict[str, str]:
 def _update(machine: Machine, options: Sequence[str]) -> dict[_Index, str]:
     result = transact(machine, *APT, "-c", _NO_HOOKS, *options, "update", check=False, logged=False)
     problems, failed = _PROBLEM.findall(_without_passwords(result.err)), dict[_Index, str]()
-    if not result.code and not any(each.startswith("Failed") for each in problems):  # apt may exit with 0 after those
+    if not result.code and not problems:  # apt may exit with 0 after a failed download
         return {}
     indexes = _indexes(machine, options)
     for problem in problems[::-1]:

@@ -22,7 +22,7 @@ _PROTECTED: Final = {
     "the GPU driver": ("*nvidia*", "cuda*", "libcuda*", "libnvsdm*", "nvlsm", "amdgpu*", "rocm*"),
     "a device driver": ("doca-*", "*mlnx-*", "efa", "efa-*", "aws-neuron*", "habanalabs*"),
 }
-_KERNELS: Final = ("linux-*", "kmod-nvidia-[0-9]*")
+_KERNELS: Final = ("linux-*", "*-modules-[0-9]*.*-nvidia*", "kmod-nvidia-[0-9]*")
 """Kernels, and modules that are built for one kernel, may have the driver's name in theirs."""
 _PROGRAMS: Final = (b"kubelet", b"containerd", b"crio", b"dockerd")
 _EXCLUDED: Final = "it matches exclude"
