@@ -188,7 +188,7 @@ PLANTS = {
     "tolerance-is-not-earned": Plant(
         "case/unearned-tolerance",
         "GUA-3 halt",
-        wrapped(tolerance, "_judged", lambda real, health, record, passes, *rest: real(health, record, 4, *rest)),
+        wrapped(tolerance, "_judged", lambda real, health, it, *rest: real(health, replace(it, passes=4), *rest)),
     ),
     "passes-earn-nothing": Plant("case/tolerated-failed-boot", "UNA-1 false-halt", returns(_evidence, "canaries", ())),
     "old-fault-halts": Plant("case/broken-beforehand", "UNA-1 false-halt", returns(phases, "with_excuses", {})),
