@@ -1,6 +1,6 @@
 #!/bin/sh
 # `make images`: builds and pushes the operator's and the agent's image, and writes the Helm values that name them.
-# docs/install.md lists the variables.
+# docs/design/images.md lists the variables.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -18,6 +18,12 @@ echo "$registry" | grep -Eqx '[a-zA-Z0-9.-]+(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*' 
     fail "REGISTRY=$registry must be a host and a lowercase path, without a scheme or a tag: $example"
 echo "${TAG:-default}" | grep -Eqx '[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}' ||
     fail "TAG=$TAG must have only letters, digits, '_', '.' and '-'"
+platform=${PLATFORM:-}
+both=linux/amd64,linux/arm64
+echo "${platform:-$both}," | grep -Eqx '([a-z0-9][a-z0-9/_.-]*,)+' || fail "PLATFORM=$platform must be like $both"
+platforms=$(echo "$platform" | tr , ' ')
+[ "$platforms" = "$platform" ] || [ "${PUSH:-true}" != false ] ||
+    fail "PUSH=false takes one PLATFORM, because a registry joins the images of several"
 
 builder=${BUILDER:-}
 if [ -z "$builder" ]; then
@@ -36,20 +42,76 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 export BUILDAH_LAYERS=true
 
-# Sets `tag`. It changes with the image, so that an upgrade replaces the pods and no node keeps an old copy.
-publish() {
+is_docker() {
+    case ${builder##*/} in *docker*) ! "$builder" --version | grep -qi podman ;; *) false ;; esac
+}
+
+push_failed() {
+    fail "the push failed. Check REGISTRY, and log in with: $builder login ${registry%%/*}
+Some registries, such as ECR, need the repositories $registry/nodewright-operator and nodewright-agent beforehand."
+}
+
+# build DOCKERFILE LOCAL_NAME PLATFORM. Sets `id`.
+build() {
     # shellcheck disable=SC2086 # BUILD_FLAGS has several words
-    "$builder" build --file "$2" --tag "localhost/nodewright-$1" --iidfile "$scratch/$1" \
-        ${PYTHON_IMAGE:+--build-arg "PYTHON_IMAGE=$PYTHON_IMAGE"} ${PLATFORM:+--platform "$PLATFORM"} ${BUILD_FLAGS:-} .
-    id=$(sed 's/^sha256://' "$scratch/$1" | cut -c1-12)
+    "$builder" build --file "$1" --tag "$2" --iidfile "$scratch/id" \
+        ${PYTHON_IMAGE:+--build-arg "PYTHON_IMAGE=$PYTHON_IMAGE"} ${3:+--platform "$3"} ${BUILD_FLAGS:-} . ||
+        fail "the build failed.${3:+ After 'exec format error', install qemu-user-static, which emulates $3.}"
+    id=$(sed 's/^sha256://' "$scratch/id" | cut -c1-12)
+}
+
+publish_one() {
+    build "$1" "$built" "$platform"
     tag=${TAG:-$version-$id}
-    "$builder" tag "localhost/nodewright-$1" "$registry/nodewright-$1:$tag"
-    [ "${PUSH:-true}" = false ] || "$builder" push "$registry/nodewright-$1:$tag" ||
-        fail "the push failed. Check REGISTRY, and log in with: $builder login ${registry%%/*}"
+    "$builder" tag "$built" "$repository:$tag"
+    [ "${PUSH:-true}" != false ] || return 0
+    if is_docker; then
+        "$builder" push "$repository:$tag" >"$scratch/digest" || push_failed
+    else
+        "$builder" push ${TAG:+--digestfile "$scratch/digest"} "$repository:$tag" || push_failed
+    fi
+}
+
+publish_list() {
+    ids='' parts=''
+    BUILDAH_LAYERS=false # its cache can return the image of another platform
+    for each in $platforms; do
+        part=$(echo "$each" | tr / -)
+        build "$1" "$built:$part" "$each"
+        ids=$ids-$id parts="$parts $part"
+    done
+    tag=${TAG:-$version$ids}
+    if is_docker; then
+        set --
+        for part in $parts; do
+            "$builder" tag "$built:$part" "$repository:$tag-$part"
+            "$builder" push "$repository:$tag-$part" || push_failed
+            set -- "$@" "$repository:$tag-$part"
+        done
+        "$builder" buildx imagetools create --tag "$repository:$tag" "$@" || push_failed
+        "$builder" buildx imagetools inspect "$repository:$tag" >"$scratch/digest"
+    else
+        "$builder" manifest rm "$built:list" >/dev/null 2>&1 || true
+        "$builder" manifest create "$built:list"
+        for part in $parts; do
+            "$builder" manifest add "$built:list" "containers-storage:$built:$part"
+        done
+        "$builder" manifest push --all --digestfile "$scratch/digest" "$built:list" "docker://$repository:$tag" ||
+            push_failed
+    fi
+}
+
+# Sets `tag`. It changes with the image, so that an upgrade replaces the pods and no node keeps an old copy.
+# A given TAG does not, so `digest` is set too.
+publish() {
+    built=localhost/nodewright-$1 repository=$registry/nodewright-$1 digest=''
+    : >"$scratch/digest"
+    if [ "$platforms" = "$platform" ]; then publish_one "$2"; else publish_list "$2"; fi
+    [ -z "${TAG:-}" ] || digest=$(grep -Eo 'sha256:[0-9a-f]{64}' "$scratch/digest" | head -n 1)
 }
 
 publish operator Dockerfile
-operator_tag=$tag
+operator_tag=$tag operator_digest=$digest
 publish agent deploy/agent/Dockerfile
 
 mkdir -p "$(dirname "$values")"
@@ -57,11 +119,14 @@ cat >"$values" <<END
 image:
   repository: "$registry/nodewright-operator"
   tag: "$operator_tag"
-agentImage: "$registry/nodewright-agent:$tag"
+  digest: "$operator_digest"
+agentImage: "$registry/nodewright-agent:$tag${digest:+@$digest}"
 END
 [ "${PUSH:-true}" != false ] || echo "packageImagePullPolicy: IfNotPresent" >>"$values"
+native=linux/$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 cat <<END
 
+Built for ${platform:-$native, like this machine. For both x86 and Arm nodes, add PLATFORM=$both}.
 Wrote $values. Install with:
   helm install nodewright deploy/chart --namespace nodewright --create-namespace --values $values --wait
 END

@@ -10,10 +10,16 @@ import yaml
 import nodewright
 
 BUILDERS = ("docker", "podman", "buildah")
+BOTH = "PLATFORM=linux/amd64,linux/arm64"
 STAND_IN = """#!/bin/sh
 case " $BROKEN " in *" ${0##*/} "* | *" $1 "*) exit 1 ;; esac
 echo "${0##*/} $*" >>"${0%/*}/calls"
-while [ $# -gt 0 ]; do [ "$1" != --iidfile ] || echo sha256:0123456789abcdef >"$2"; shift; done
+digest=sha256:$(printf %064d 7)
+case "${0##*/} $*" in "docker push"* | *inspect*) echo "digest: $digest" ;; esac
+while [ $# -gt 0 ]; do
+    case $1 in --iidfile) echo sha256:0123456789abcdef >"$2" ;; --digestfile) echo $digest >"$2" ;; esac
+    shift
+done
 """
 
 
@@ -35,6 +41,25 @@ def test_the_first_working_builder_pushes_the_images_that_the_values_name(tmp_pa
     assert pushes == [f"{BUILDERS[first]} push {image}" for image in named]
     assert named[1] == f"registry.example:5000/team/nodewright-agent:{nodewright.__version__}-0123456789ab"
     assert f"--values {tmp_path / 'values'}" in done.stdout
+    assert "Built for linux/" in done.stdout
+
+
+@pytest.mark.parametrize("builder", BUILDERS)
+def test_several_platforms_are_pushed_as_one_list(tmp_path, builder):
+    done = make_images(tmp_path, "REGISTRY=registry.example", f"BUILDER={builder}", BOTH)
+    calls, image = (tmp_path / "calls").read_text(), yaml.safe_load((tmp_path / "values").read_text())["agentImage"]
+    assert calls.count("--platform linux/amd64 ") == calls.count("--platform linux/arm64 ") == 2
+    assert (f"{image} {image}-linux-amd64 {image}-linux-arm64" if builder == "docker" else f"://{image}") in calls
+    assert "Built for linux/amd64,linux/arm64." in done.stdout
+
+
+@pytest.mark.parametrize("platform", ["PLATFORM=", BOTH])
+@pytest.mark.parametrize("builder", ["docker", "buildah"])
+def test_a_given_tag_is_recorded_with_its_digest(tmp_path, builder, platform):
+    make_images(tmp_path, "REGISTRY=registry.example", f"BUILDER={builder}", "TAG=dev", platform)
+    values, digest = yaml.safe_load((tmp_path / "values").read_text()), f"sha256:{7:064}"
+    assert values["image"]["digest"] == digest
+    assert values["agentImage"] == f"registry.example/nodewright-agent:dev@{digest}"
 
 
 @pytest.mark.parametrize(
@@ -47,6 +72,10 @@ def test_the_first_working_builder_pushes_the_images_that_the_values_name(tmp_pa
         (["REGISTRY=registry.example", "BUILDER=absent"], "", "BUILDER=absent"),
         (["REGISTRY=registry.example"], "info", "none of docker"),
         (["REGISTRY=registry.example/team"], "push", "docker login registry.example"),
+        (["REGISTRY=registry.example", BOTH], "buildx", "such as ECR"),
+        (["REGISTRY=registry.example", BOTH], "build", "qemu-user-static"),
+        (["REGISTRY=registry.example", BOTH, "PUSH=false"], "", "one PLATFORM"),
+        (["REGISTRY=registry.example", "PLATFORM=linux/amd64,"], "", "must be like"),
     ],
 )
 def test_a_failure_names_the_way_out_and_writes_no_values(tmp_path, variables, broken, message):
