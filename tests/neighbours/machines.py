@@ -72,6 +72,9 @@ class Machines:
                 self._group.start_soon(informer.run)
                 task_status.started()
 
+    def stop(self):
+        self._group.cancel_scope.cancel()
+
     def _inspect(self, step):
         """A host differs from a package until its `config` has run, so each new node has updates pending."""
         if step.work and step.stage == "config":
@@ -113,5 +116,5 @@ def open_machines(kubeconfig, boot_seconds) -> Iterator[Machines]:
         try:
             yield machines
         finally:
-            if not task.cancel():
-                task.result()
+            portal.call(machines.stop)
+            task.result()

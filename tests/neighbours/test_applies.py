@@ -27,7 +27,8 @@ def test_no_sample_has_a_diff_after_its_apply(user):
         for name in user.kubectl("apply", *AS_FLUX, "-f", str(path), "-o", "name").split():
             if name.startswith("nodewright."):
                 user.until(lambda name=name: "status" in user.nodewright(name.partition("/")[2]))
-        assert user.kubectl("diff", *AS_FLUX, "-f", str(path)) == ""
+        diff = f"kubectl diff {' '.join(AS_FLUX)} -f '{path}'"
+        user.shell(f"{diff} || (sleep 5; {diff})")  # a write of the status between its two requests shows too
 
 
 def test_no_order_belongs_to_a_manager_whose_fields_flux_removes(user):
@@ -64,7 +65,7 @@ def test_the_health_script_follows_a_rollout(user):
     user.apply(objects := recipe("gpu-driver"))
     assert health(objects[-1]) == once("ApplyPackage") == "Progressing"
     assert once("Waiting", "ApprovalRequired") == "Suspended"
-    user.shell("kubectl nodewright approve gpu-driver")
+    user.shell("kubectl nodewright approve gpu-driver -y")
     assert once("Ready") == "Healthy"
     assert health(user.nodewright("gpu-driver") | {"metadata": {"generation": 9}}) == "Progressing"
 
@@ -73,9 +74,9 @@ def test_the_health_script_follows_a_rollout(user):
     user.apply(recipe("everyday/security-updates", is_open=False)[1:])
     user.apply(objects)
     assert once("Waiting", "OutsideWindow") == "Suspended"
-    user.shell("kubectl nodewright pause gpu-driver --confirm")
+    user.shell("kubectl nodewright pause gpu-driver -y")
     user.kubectl("delete", "maintenancepolicies", "--all")
     user.until(lambda: user.nodewright("gpu-driver")["status"]["status"] == "paused")
     assert health(user.nodewright("gpu-driver")) == "Suspended"
-    user.shell("kubectl nodewright resume gpu-driver --confirm")
+    user.shell("kubectl nodewright resume gpu-driver -y")
     assert once("Stalled") == "Degraded"

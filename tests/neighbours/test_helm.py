@@ -50,7 +50,7 @@ def test_an_earlier_version_is_accepted_only_after_the_plugins_rollback(user):
         user.release(sysctls(version="1.1.0"))
     with pytest.raises(HelmError, match="nodewright rollback"):
         user.helm("rollback", "nodes", "1")
-    user.shell("kubectl nodewright rollback sysctls --confirm")
+    user.shell("kubectl nodewright rollback sysctls -y")
     user.until_condition("sysctls", "RolledBack")
     user.release(sysctls())
 
@@ -72,10 +72,10 @@ def test_an_added_package_can_be_reverted_only_after_its_uninstall(user):
 def test_a_paused_edit_of_host_is_not_ready_and_can_be_reverted(user):
     user.nodes(1)
     user.release(sysctls())
-    user.shell("kubectl nodewright pause sysctls --confirm")
+    user.shell("kubectl nodewright pause sysctls -y")
     with pytest.raises(HelmError, match="not ready"):
         user.release(sysctls(host={"sysctls": {"vm.swappiness": 1}}), wait=15)
-    user.shell("kubectl nodewright resume sysctls --confirm")
+    user.shell("kubectl nodewright resume sysctls -y")
     user.until_condition("sysctls", "Ready")
     user.machines.entries.clear()
     user.helm("rollback", "nodes", "1", "--wait")

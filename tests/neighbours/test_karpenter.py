@@ -77,7 +77,7 @@ def finish(user, name, most_nodes):
         assert not lost_in_change(user, name)
         assert len(user.machines.joined) <= most_nodes
         if "ApprovalRequired" in found.get("Waiting", ""):
-            user.shell(f"kubectl nodewright approve {name}", check=False)
+            user.shell(f"kubectl nodewright approve {name} -y", check=False)
         return "Ready" in found
 
     user.until(is_ready, within=300)
