@@ -51,7 +51,7 @@ def test_an_earlier_version_is_accepted_only_after_the_plugins_rollback(user):
     with pytest.raises(HelmError, match="nodewright rollback"):
         user.helm("rollback", "nodes", "1")
     user.shell("kubectl nodewright rollback sysctls -y")
-    user.until_condition("sysctls", "RolledBack")
+    user.until(lambda: user.nodewright("sysctls")["status"]["completeNodes"] == "1/1")
     user.release(sysctls())
 
 

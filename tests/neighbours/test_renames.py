@@ -32,7 +32,7 @@ def test_an_identical_image_package_is_not_uninstalled(user, name):
 def test_another_version_is_installed_only_after_the_uninstall(user, name):
     user.nodes(2)
     release(user, "old", DRIVER)
-    user.machines.fail("stage=uninstall:hang=5")
+    user.machines.fail("stage=uninstall:succeed=5")
     release(user, name, DRIVER | {"version": "2.0.0"})
     for node in user.machines.nodes:
         order = [each.cr for each in user.machines.entries if each.node == node and each.cr]
