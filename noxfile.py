@@ -353,6 +353,13 @@ def kubelets(session: nox.Session) -> None:
 
 
 @nox.session
+def neighbours(session: nox.Session) -> None:
+    """The recipes beside Karpenter, Helm and Argo CD's health script; needs root, and what the skip names."""
+    _build_control_plane(session)
+    _pytest(session, ["tests/neighbours"], "-p", "no:xdist", "-v")
+
+
+@nox.session
 def e2e(session: nox.Session) -> None:
     """The earlier name of `kubelets`."""
     session.notify("kubelets", session.posargs)

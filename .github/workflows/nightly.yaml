@@ -28,6 +28,16 @@ jobs:
     with:
       session: containerd
       packages: containerd runc iproute2
+  neighbours:
+    uses: ./.github/workflows/session.yaml
+    with:
+      session: neighbours
+      packages: iproute2 lua5.1 buildah docker-registry
+  package-managers:
+    uses: ./.github/workflows/session.yaml
+    with:
+      session: package-managers
+      packages: mmdebstrap
   kind:
     runs-on: ubuntu-latest
     timeout-minutes: 45

@@ -86,9 +86,12 @@ def test_test_all_runs_each_session_once_and_every_folder_of_tests():
     folders = {path.relative_to(ROOT).parts[1] for path in (ROOT / "tests").rglob("test_*.py")}
     noxfile = (ROOT / "noxfile.py").read_text()
     in_tiers = noxfile[: noxfile.index("# --- several suites")]
-    assert {each for each in folders if f'"tests/{each}"' not in in_tiers} == {"containerd", "kubelets", "vm"}, (
-        "only these need root"
-    )
+    assert {each for each in folders if f'"tests/{each}"' not in in_tiers} == {
+        "containerd",
+        "kubelets",
+        "neighbours",
+        "vm",
+    }, "only these need root"
 
 
 def test_a_worker_gets_all_tests_of_a_cluster_group_or_none():
@@ -134,7 +137,12 @@ def test_the_suites_outside_the_tiers_run_nightly_and_every_shard_weekly():
     nightly, weekly = (
         yaml.safe_load((ROOT / f".github/workflows/{name}.yaml").read_text())["jobs"] for name in ("nightly", "weekly")
     )
-    assert {job.get("with", {}).get("session") for job in nightly.values()} >= {"containerd", "kubelets", "vm"}
+    assert {job.get("with", {}).get("session") for job in nightly.values()} >= {
+        "containerd",
+        "kubelets",
+        "neighbours",
+        "vm",
+    }
     shards = weekly["whole-tables"]["strategy"]["matrix"]["shard"]
     assert shards == [f"{number + 1}/{len(shards)}" for number in range(len(shards))]
 
