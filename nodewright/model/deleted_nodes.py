@@ -1,5 +1,6 @@
 """Remembers the last state of deleted nodes, because a node can fail and be deleted between two reconciles (GUA-1)."""
 
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -21,8 +22,8 @@ class DeletedNodes(dict[str, Node]):
         """By UID, the versions of such a node immediately before and with its first removal notice (OTH-2)."""
         self.taken_out: dict[str, Node] = {}
         """By UID, the version of such a node in which another party took it out of service (UNA-4)."""
-        self._retired: Node | None = None
-        """The last node that another party cordoned and deleted while no NodeWright was changing it (UNA-4)."""
+        self._idle = deque[Node](maxlen=_KEPT)
+        """The latest nodes that were deleted while no NodeWright was changing them (UNA-4)."""
 
     def changed(self, old: Node | None, new: Node | None) -> None:
         """Take note of a change in the store of Nodes."""
@@ -33,8 +34,8 @@ class DeletedNodes(dict[str, Node]):
             self._follow_cordon(old, new)
         elif _is_changed(old):
             self[old.metadata.uid] = old
-        elif is_taken_out(old):
-            self._retired = old
+        else:
+            self._idle.append(old)
         if len(self) > _KEPT:
             del self[next(iter(self))]
 

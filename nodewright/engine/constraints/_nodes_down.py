@@ -6,6 +6,7 @@ from nodewright.engine.constraints.interface import Hold, HoldCondition, Situati
 from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive
 from nodewright.model._down import Downs
 from nodewright.model.reason import Code, Reason
+from nodewright.model.snapshot import stalled_reason
 from nodewright.words import shortened
 
 _STALLS_AFTER: Final = 300.0
@@ -18,7 +19,7 @@ def hold(situation: Situation) -> Hold | None:
         return None
     reason, due = _reason(situation.scope.name, downs), downs.since + _STALLS_AFTER
     conditions = [HoldCondition("Waiting", reason.code.value, reason.text)]
-    if due <= situation.now:
+    if due <= situation.now or stalled_reason(situation.snapshot.cr) == Code.NODES_DOWN:
         conditions.append(HoldCondition("Stalled", reason.code.value, f"{reason.text}; unblocks when {reason.release}"))
     held, returned = {}, {}
     for name, node in situation.facts.items():

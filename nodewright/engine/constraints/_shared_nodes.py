@@ -6,6 +6,7 @@ Two NodeWrights cannot both start on a node, because each one's patch tests the 
 from collections.abc import Iterator
 from typing import Final
 
+from nodewright.api import keys
 from nodewright.engine.constraints.interface import Hold, Situation
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.disruption.disruptive import is_disruptive
@@ -18,9 +19,7 @@ from nodewright.engine.rollout.predecessors import (
     is_disabled,
     sort_key,
 )
-from nodewright.model.change import Change
 from nodewright.model.health import health_of
-from nodewright.model.pick import pick_of
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import CR
 
@@ -63,8 +62,8 @@ def _is_in_the_way(situation: Situation, cr: CR, node: NodeFacts) -> bool:
         return False
     if situation.scope.deleting or is_deleting(cr):
         return not ((health := health_of(cr.name, node.node)) and health.is_checked)
-    # A second reboot must not come between the install of a kernel and its checks.
-    is_changing = node.node.spec.unschedulable and Change.of(pick_of(cr.name, node.node)).disrupted
+    # A driver would be built for the outgoing kernel, and would skip its soak under that cordon.
+    is_changing = keys.cordon_key(cr.name) in node.node.metadata.annotations and not node.own_cordon
     return is_changing and sort_key(cr) > sort_key(situation.snapshot.cr) and is_disruptive(situation.scope, node)
 
 

@@ -57,7 +57,9 @@ def _unknown(scope: Scope, node: NodeFacts) -> Finding | None:
     """Return the finding that has no result. A reboot that a person has ordered goes ahead without one."""
     if node.inspected is None:
         return None
-    for name in node.inspected.undecided:
+    # A package that waits for another is left out, because that one may repair its sources.
+    waiting = {each.name for each in node.packages if each.reason and each.reason.code is Code.DEPENDENCY}
+    for name in (each for each in node.inspected.undecided if each not in waiting):
         finding, host = node.inspected.findings[name], scope.spec.packages[name].host
         if finding.report is None or finding.report.result is not Result.UNKNOWN:
             continue

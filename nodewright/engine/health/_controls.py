@@ -15,13 +15,19 @@ from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import seconds
 from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
+from nodewright.engine.rollout.predecessors import selects
 from nodewright.engine.writes.context import Context
 from nodewright.model._down import WATCH_SECONDS
+from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.health_record import HealthRecord
+from nodewright.model.neighbours import is_taken_out
+from nodewright.model.node_history import changes_of
 
 _SAMPLE: Final = 5
 """How many unchanged nodes, and how many that have passed, are compared."""
 _TOGETHER_SECONDS: Final = 60.0
+_DELETED_WITHIN: Final = 120.0
+"""Node repair waits much longer than this before it deletes a node."""
 
 
 def with_controls(
@@ -98,6 +104,22 @@ def went_down_with(node: NodeFacts, others: Iterable[float]) -> bool:
     """Whether the node went down within a minute of one of these times, as in the outage of a zone."""
     since = down_since(node.node)
     return any(abs(each - since) <= _TOGETHER_SECONDS for each in others)
+
+
+def is_turnover(context: Context, since: float) -> bool:
+    """Whether a node that stopped at `since`, and is now deleted, left as unchanged nodes of its pool do (UNA-4)."""
+    seen = context.snapshot.deleted_nodes
+    if not isinstance(seen, DeletedNodes) or context.now - since >= _DELETED_WITHIN:
+        return False
+    for node in seen._idle:
+        if context.now - down_since(node) >= WATCH_SECONDS or not selects(context.scope.spec, node):
+            continue
+        ends = (seconds(each.ended) for each in changes_of(context.cr.name, node) if each.ran)
+        if is_taken_out(node) and was_cordoned_first(node):
+            return True
+        if down_since(node) - max(ends, default=0.0) > WATCH_SECONDS:
+            return True
+    return False
 
 
 def _checks(context: Context, health: Health, baseline: Mapping[str, str]) -> list[Check]:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from nodewright.api import keys
 from nodewright.engine.health import _evidence
-from nodewright.engine.health._controls import unchanged_and_down, went_down_with
+from nodewright.engine.health._controls import is_turnover, unchanged_and_down, went_down_with
 from nodewright.engine.node._readiness import down_since, was_cordoned_first
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import seconds
@@ -125,7 +125,7 @@ def _deleted(context: Context, record: HealthRecord) -> dict[str, DownNode]:
     """Return the entries of the deleted nodes that keep counting."""
     kept = {uid: each for uid, each in record.down.items() if not each.shared and each.since > record.down_cleared}
     uids = {node.metadata.uid for node in context.snapshot.nodes} if kept else set()
-    return {uid: each for uid, each in kept.items() if uid not in uids}
+    return {uid: each for uid, each in kept.items() if uid not in uids and not is_turnover(context, each.since)}
 
 
 def _is_unplanned(node: NodeFacts, record: HealthRecord | None) -> bool:

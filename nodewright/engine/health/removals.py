@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from nodewright.api.workloads import Pacing
 from nodewright.engine.health import _evidence
+from nodewright.engine.health._controls import is_turnover
 from nodewright.engine.health.borrowed_baseline import instance_type
 from nodewright.engine.health.suspicion import has_foreign_mark, has_sign, is_suspect, was_suspect
 from nodewright.engine.node._readiness import down_since
@@ -28,9 +29,6 @@ from nodewright.model.reason import Reason
 MOST_LOST: Final = 3
 """This many batches in a row that lose all their nodes halt the rollout."""
 _NAMES_KEPT: Final = 100
-_DELETED_WITHIN: Final = 120.0
-_REPLACING: Final = 3600.0
-"""How long after one replacement a provider is taken to be replacing the pool."""
 
 
 def observed(context: Context, node: Node, state: NodeHealth | None, before: UnprovenNode) -> UnprovenNode:
@@ -76,17 +74,11 @@ def was_already_leaving(context: Context, uid: str) -> bool:
 
 
 def _was_replaced(context: Context, uid: str) -> bool:
-    """Whether a node was deleted just after it stopped, like an unchanged one before it (UNA-4).
-
-    Our own cordon hides that of a provider that replaces the pool. Node repair waits much longer before it deletes.
-    """
-    seen = context.snapshot.deleted_nodes
-    if not isinstance(seen, DeletedNodes) or seen._retired is None or (last := seen.get(uid)) is None:
+    """Whether a node was deleted without a sign, in a pool that is being replaced. Our cordon hides a provider's."""
+    if (last := context.snapshot.deleted_nodes.get(uid)) is None:
         return False
-    state = health_of(context.cr.name, last)
-    if is_ready(last) or is_ready(seen._retired) or has_sign(context.scope, last, state):
-        return False
-    return context.now - down_since(last) < _DELETED_WITHIN and context.now - down_since(seen._retired) < _REPLACING
+    has_fault = has_sign(context.scope, last, health_of(context.cr.name, last))
+    return not has_fault and is_turnover(context, down_since(last))
 
 
 def has_vanished(context: Context, uid: str, entry: UnprovenNode) -> bool:

@@ -53,6 +53,14 @@ def _statuses(context: Context, facts: Mapping[str, NodeFacts], outcomes: NodeOu
     }
 
 
+def _is_between_batches(context: Context, facts: Mapping[str, NodeFacts], outcomes: NodeOutcomes) -> bool:
+    """Whether repairs have been running and the next are about to start. Their nodes are complete until then."""
+    codes = (Code.BATCH_FULL, Code.EVALUATION, Code.INSPECTING)
+    if context.cr.published.get("status") != Status.IN_PROGRESS or not any(outcomes.reasons[each] for each in codes):
+        return False
+    return any(it.reason and it.reason.code in codes and facts[name].at_rest for name, it in outcomes.items())
+
+
 def pass_result(
     context: Context,
     nodes: Nodes,
@@ -77,6 +85,8 @@ def pass_result(
         overall = Status.IN_PROGRESS  # a configuration change is still pending (CHG-1)
     if overall is Status.COMPLETE and any(scope.spec.packages[name].host is not None for name in configmaps.changes):
         overall = Status.PAUSED if context.mode is Mode.PAUSED else Status.DISABLED  # the edit has not run (ROL-21)
+    if overall is Status.COMPLETE and _is_between_batches(context, facts, outcomes):
+        overall = Status.IN_PROGRESS
     if overall is Status.COMPLETE and any(each.type == "RolloutStopped" for each in holds.conditions):
         overall = Status.ERRORING  # the nodes that halted the rollout are gone (GUA-1)
     if overall is Status.COMPLETE and any(each[:2] == ("Stalled", Code.NODES_DOWN) for each in holds.conditions):

@@ -128,3 +128,28 @@ def test_an_edit_of_host_that_has_not_run_is_not_ready(tmp_path, order, reason):
     world.cr(packages=packages({"sysctls": {"vm.swappiness": 2}}))
     world.run()
     assert (world.reason("Ready"), world.condition("Ready")["reason"]) == (None, reason)
+
+
+def test_an_unknown_inspection_does_not_hold_the_dependency_that_writes_its_source(tmp_path):
+    """DAY-6."""
+    world = Scripted(tmp_path)
+    world.is_up = False
+    world.cr(packages={"source": package(), **packages(UPDATES, **IF_NEEDED, dependsOn={"source": "1.0.0"})})
+    world.wait(100)
+    assert ("n1:source-1.0.0:config" in [job for job, _ in world.started], world.cordons) == (True, {})
+    world.is_up = True
+    world.wait(300)
+    assert world.reason("Ready")
+
+
+def test_a_round_is_not_ready_between_its_batches(tmp_path):
+    """DAY-3."""
+    world, shown = Scripted(tmp_path, 2), []
+    world.apply_updates(health={"soak": "20m"})
+    world.wait(HOUR)
+    publish = world._publish
+    world._publish = lambda cr, status: (shown.append((status["status"], len(world.due))), publish(cr, status))
+    world.due = {"n1", "n2"}
+    world.inspect_now()
+    world.wait(HOUR)
+    assert (("complete", 1) in shown, shown[-1]) == (False, ("complete", 0))
