@@ -1,4 +1,4 @@
-"""The `devices` health check on real ResourceSlices, which need Kubernetes 1.34."""
+"""The `devices` health check and `keepDevices` on real ResourceSlices, which need Kubernetes 1.34."""
 
 import pytest
 
@@ -7,8 +7,13 @@ from tests.cluster.scenario import Scenario, package, scenario
 
 
 @pytest.mark.needs("schemas of built-in kinds")
+@pytest.mark.parametrize(
+    "fields",
+    [{"checks": [{"name": "gpus", "devices": "gpu.example.com"}]}, {"keepDevices": True}],
+    ids=["check", "kept"],
+)
 @scenario(within=120)
-async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: Scenario) -> None:
+async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: Scenario, fields: dict) -> None:
     """HLT-1: the slice of the earlier generation still lists it."""
     (node,) = await s.nodes(1)
 
@@ -21,7 +26,7 @@ async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: 
 
     await publish(1, 8)
     s.rules("stage=apply:hang")
-    health = {"checks": [{"name": "gpus", "devices": "gpu.example.com"}], "timeout": "3s", "stableFor": "1s"}
+    health = fields | {"timeout": "3s", "stableFor": "1s"}
     await s.apply({"driver": package()}, health=health)
     await s.until(lambda: s.ran("apply", node=node), "the driver is being installed")
     await publish(2, 7)

@@ -110,7 +110,8 @@ async def test_a_machine_that_dies_at_any_other_moment_holds_no_other_node_eithe
     await fleet.settle()
 
     assert fleet.unfinished == [dead]
-    assert fleet.raised["Stalled"] <= 1
+    assert (fleet.raised["Stalled"], fleet.reason("Ready")) == (1, None)
+    assert dead.name in fleet.conditions["Stalled"]["message"]
 
 
 @pytest.mark.slow
