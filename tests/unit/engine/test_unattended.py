@@ -98,3 +98,15 @@ def test_a_crash_at_any_step_of_a_blip_starts_no_node_before_the_second_soak_has
     assert (world.ran("apply"), world.says("RolloutStopped"), world.says("Stalled")) == ("a", "TooManyFailures", None)
     world.wait(200)
     assert (world.ran("apply"), world.says("RolloutStopped")) == ("ab", None)
+
+
+@pytest.mark.parametrize(("reboots", "stalled"), [(2, None), (3, "TooManyFailures")])
+def test_a_canary_that_keeps_rebooting_fails_although_no_check_ever_sees_it_down(reboots, stalled):
+    """UNA-3: each reboot restarts the soak, which would otherwise never end."""
+    world = Guarded("a")
+    world.roll(soak="30m")
+    for number in range(reboots):
+        world.wait(600)
+        world.boot("a", str(number))
+    world.wait(2000)
+    assert (world.says("Stalled"), world.status("a")) == (stalled, "erroring" if stalled else "complete")
