@@ -6,15 +6,7 @@ from nodewright.operator.caches.api_resources import RESOURCE_SLICE
 from tests.cluster.scenario import Scenario, package, scenario
 
 
-@pytest.mark.needs("schemas of built-in kinds")
-@pytest.mark.parametrize(
-    "fields",
-    [{"checks": [{"name": "gpus", "devices": "gpu.example.com"}]}, {"keepDevices": True}],
-    ids=["check", "kept"],
-)
-@scenario(within=120)
-async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: Scenario, fields: dict) -> None:
-    """HLT-1: the slice of the earlier generation still lists it."""
+async def halts_for_a_lost_device(s: Scenario, **fields) -> None:
     (node,) = await s.nodes(1)
 
     async def publish(generation: int, devices: int) -> None:
@@ -32,3 +24,17 @@ async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: 
     await publish(2, 7)
     s.go_on()
     assert "was 8 before the change and is 7 now" in (await s.until_condition("RolloutStopped", within=60))["message"]
+
+
+@pytest.mark.needs("schemas of built-in kinds")
+@scenario(within=120)
+async def test_a_device_that_leaves_the_newest_resource_slice_fails_the_node(s: Scenario) -> None:
+    """HLT-1: the slice of the earlier generation still lists it."""
+    await halts_for_a_lost_device(s, checks=[{"name": "gpus", "devices": "gpu.example.com"}])
+
+
+@pytest.mark.needs("schemas of built-in kinds")
+@scenario(within=120)
+async def test_keep_devices_covers_a_driver_that_no_check_names(s: Scenario) -> None:
+    """HLT-1."""
+    await halts_for_a_lost_device(s, keepDevices=True)

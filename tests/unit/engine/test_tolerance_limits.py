@@ -3,7 +3,7 @@
 import pytest
 
 from nodewright.engine.writes.autoscalers import ANNOTATIONS
-from tests.unit.engine.guarded_world import BROKEN, REBOOTS, Guarded
+from tests.unit.engine.guarded_world import BROKEN, POOL, REBOOTS, Guarded
 from tests.unit.rollback.fleets import Fleet
 
 HALT = "TooManyFailures"
@@ -84,6 +84,18 @@ def test_one_node_may_be_deleted_in_its_reboot_once_another_has_passed(gone, hal
     assert world.says("RolloutStopped") == halt
 
 
+@pytest.mark.parametrize(("passed_for", "halt"), [(3500, HALT), (3700, None)])
+def test_a_node_that_died_soon_after_the_change_shows_no_turnover(passed_for, halt):
+    """UNA-4."""
+    world = Guarded("a").hang("b")
+    world.roll(stableFor="0s")
+    world.wait(passed_for)
+    world.add_node("b")
+    for name in "ab":
+        remove(world, name)
+    assert world.says("RolloutStopped") == halt
+
+
 @pytest.mark.parametrize(
     ("other", "earlier", "down_for", "taints", "halt"),
     [
@@ -92,7 +104,8 @@ def test_one_node_may_be_deleted_in_its_reboot_once_another_has_passed(gone, hal
         ("cordoned, stopped", 600, 121, (), HALT),
         ("cordoned, stopped", 600, 10, (BROKEN,), HALT),
         ("cordoned", 600, 10, (), HALT),
-        ("stopped", 600, 10, (), HALT),
+        ("stopped", 600, 10, (), None),
+        ("stopped in another pool", 600, 10, (), HALT),
     ],
 )
 def test_a_node_under_our_cordon_may_be_replaced_like_an_unchanged_one(other, earlier, down_for, taints, halt):
@@ -101,8 +114,9 @@ def test_a_node_under_our_cordon_may_be_replaced_like_an_unchanged_one(other, ea
     world.now = start = world.now // 1 + 1
     world.change_node("z", unschedulable="cordoned" in other)
     world.boot("z", "old", ready="Unknown" if "stopped" in other else "True")
+    world.label("z", pool="cpu" if "another pool" in other else "gpu")
     world.delete_node("z")
-    world.roll()
+    world.roll(more=POOL)
     world.now = start + earlier - down_for
     world.taint("a", *taints)
     remove(world, "a", down_for)
