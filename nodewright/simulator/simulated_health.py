@@ -11,7 +11,7 @@ from nodewright.api.health import Check
 from nodewright.api.hooks import When
 from nodewright.api.nodewright import NodeWrightSpec
 from nodewright.api.quantities import parse_quantity
-from nodewright.engine.node._devices import kept_devices
+from nodewright.model._devices import kept_devices
 from nodewright.model._routine import keeps_devices
 from nodewright.model.checked_pods import CheckedPod, CheckedPodStatus, PodQuery
 from nodewright.model.health import health_of

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Check, Health
 from nodewright.engine.health import _evidence
-from nodewright.engine.node._devices import devices_of, kept_devices
 from nodewright.engine.node._readiness import down_since, was_cordoned_first
 from nodewright.engine.node.checks import passes_now
 from nodewright.engine.node.facts import NodeFacts
@@ -17,6 +16,7 @@ from nodewright.engine.node.unresponsive import is_ready
 from nodewright.engine.rollout.cohorts import PREFERENCE, Cohorts
 from nodewright.engine.rollout.predecessors import selects
 from nodewright.engine.writes.context import Context
+from nodewright.model._devices import devices_of, kept_devices
 from nodewright.model._down import WATCH_SECONDS
 from nodewright.model.deleted_nodes import DeletedNodes
 from nodewright.model.health_record import HealthRecord

@@ -7,11 +7,11 @@ from typing import Final, NamedTuple
 
 from nodewright.api.health import Check, ConditionCheck, Health, PodCheck
 from nodewright.api.quantities import QuantityError, parse_quantity
-from nodewright.engine.node._devices import kept_devices
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies
 from nodewright.engine.node.old_reports import is_old_condition, is_old_pod
 from nodewright.model import hooks
+from nodewright.model._devices import kept_devices
 from nodewright.model.checked_pods import CheckedPod
 from nodewright.model.health import NodeHealth, Phase
 from nodewright.model.objects import Node

@@ -4,7 +4,6 @@ from msgspec.structs import replace
 
 from nodewright.api.health import Health
 from nodewright.api.nodewright import InterruptType
-from nodewright.engine.node._devices import devices_of
 from nodewright.engine.node.checks import failing_checks
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.health import applies, expected_checks, is_unverified, owes_reboot, with_reboots
@@ -17,6 +16,7 @@ from nodewright.engine.rollout.out_of_service import has_failed
 from nodewright.engine.writes.context import Context
 from nodewright.engine.writes.leaving import unproven_annotation
 from nodewright.engine.writes.node_status import shut
+from nodewright.model._devices import devices_of
 from nodewright.model.health import IN_SERVICE, Boot, NodeHealth, Phase, dump, health_of
 from nodewright.model.node_plan import Event, EventType
 from nodewright.model.node_state import NodeState

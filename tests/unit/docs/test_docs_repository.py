@@ -14,6 +14,7 @@ from controller_runtime.testing.rules import MATCH_KEYS, Kind, parse_rule
 from nodewright.api.maintenance_validation import check_maintenance_policy
 from nodewright.api.validation import check_nodewright, check_policy
 from nodewright.cli.main import application
+from nodewright.simulator.health_rules import Harm
 from tests.unit.docs.pages import DESIGN_NOTES, PAGES, ROOT, blocks, commands, page, rows, words
 
 _CHECKS = {
@@ -149,5 +150,5 @@ def test_rules_of_the_simulator_are_as_the_page_says() -> None:
     for rule in written:
         parse_rule(rule)
     outcomes = [each.partition("=")[0] for cells in rows(text, "outcome") for each in words(cells[0])]
-    assert sorted(outcomes) == sorted(Kind)
+    assert sorted(outcomes) == sorted([*Kind, "cut_off", Harm.DOWN_AFTER, Harm.CRASH_AFTER, Harm.OUTAGE])
     assert set(MATCH_KEYS) <= set(words(text))
