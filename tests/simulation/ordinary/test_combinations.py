@@ -88,7 +88,7 @@ async def test_a_successor_that_only_waits_behind_a_failed_node_is_stalled(fleet
     fleet.machines[2].remove_plugin()
     await fleet.apply(gpu_sample(2, soak="5m"))
     fleet.conditions = {}
-    await fleet.apply(readme(2, priority=300))
+    await fleet.apply(readme(2, priority=400))
     assert "Stalled" in fleet.conditions
 
 
