@@ -57,7 +57,12 @@ class Approvals(Check):
         if not canaries or not rollout.health.get("approveAfter"):
             return
         first = min(at for each, at in begun.items() if record.compartment(rollout, each) == compartment)
-        if rollout.approved_at < max(first, rollout.repackaged_at):
+        is_approved = rollout.approved_at >= max(first, rollout.repackaged_at)
+        # A canary whose first Job was waiting for the earlier image is tried again, like one that had run it.
+        was_pulling = all(
+            it.cordoned_at < rollout.repackaged_at and it.causes("registry", since=it.cordoned_at) for it in canaries
+        )
+        if not (is_approved or record.excuses("stage-awaits-image", was_pulling)):
             yield f"GUA-5 unapproved: {start}, and no approval has followed the canary {names(canaries)}"
 
     def time_passed(self) -> Problems:
