@@ -85,7 +85,8 @@ def finish(user, name, most_nodes):
 
 @pytest.mark.parametrize("package", ["good", "bad"])
 def test_one_pending_pod_launches_one_node(user, package):
-    """OTH-7."""
+    """OTH-7, SAF-3a: the node is new, so it waits for no window."""
+    user.apply(recipe("everyday/security-updates", is_open=False)[1:])
     user.machines.fail(*["cr=gpu-driver,stage=config:fail"] * (package == "bad"))
     user.apply(recipe("new-nodes") + recipe("gpu-driver"))
     scale_up(user, 1, start_up_taints())

@@ -14,6 +14,7 @@ from nodewright.workloads.tolerations import LEGACY_RUNTIME_REQUIRED
 
 _YOUNG_SECONDS: Final = 600.0
 _CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
+_UNREGISTERED: Final = Taint("karpenter.sh/unregistered", "NoExecute")
 _LEGACY_TAINT: Final = Taint(LEGACY_RUNTIME_REQUIRED[0], LEGACY_RUNTIME_REQUIRED[2], LEGACY_RUNTIME_REQUIRED[1])
 
 
@@ -27,6 +28,11 @@ def may_be_new(node: Node, settings: PlanSettings) -> bool:
     taint = Taint(settings.taint_key, settings.taint_effect, settings.taint_value)
     is_tainted = taint in node.spec.taints or _LEGACY_TAINT in node.spec.taints
     return is_tainted and (keys.NEW_NODE in node.metadata.annotations or is_untouched(node))
+
+
+def _is_registering(node: Node) -> bool:
+    """Whether Karpenter has yet to exchange its own taint for the start-up taints of the node's pool."""
+    return _UNREGISTERED in node.spec.taints and (keys.NEW_NODE in node.metadata.annotations or is_untouched(node))
 
 
 def is_untouched(node: Node) -> bool:

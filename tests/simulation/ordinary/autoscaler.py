@@ -3,6 +3,8 @@
 import asyncio
 
 LABELS = {"example.com/nodewright": "enabled"}
+_REQUIRED = {"key": "nodewright.nvidia.com", "value": "runtime-required", "effect": "NoSchedule"}
+_UNREGISTERED = {"key": "karpenter.sh/unregistered", "effect": "NoExecute"}
 _TICK, _CONSOLIDATION, _REGISTRATION = 10.0, 20.0, 30.0
 
 
@@ -35,8 +37,10 @@ class Autoscaler:
 
     async def _launch(self):
         await asyncio.sleep(_REGISTRATION)
-        machine = await self._fleet.join(LABELS, is_new=bool(self._taints))
+        machine = await self._fleet.join(LABELS, taints=[_UNREGISTERED])
         machine.gpus(8)
+        await asyncio.sleep(3)
+        self._fleet.hand.node(machine.name, {"spec": {"taints": [_REQUIRED] * bool(self._taints)}})
         self._starting.append(machine)
         self._registering -= 1
 

@@ -117,12 +117,12 @@ class Fleet(World):
 
     # --- what a script does
 
-    async def join(self, labels=None, *, is_new: bool = True) -> Machine:
+    async def join(self, labels=None, *, is_new: bool = True, taints=()) -> Machine:
         """A new node has the runtime-required taint, and no GPU until it gets a driver."""
         self.machines.append(machine := Machine(self, f"n{len(self.machines):03}"))
         template = NodeTemplate(
             labels={SELECTED: "true", **(labels or {})},
-            taints=[{"key": KEY, "value": "runtime-required", "effect": "NoSchedule"}] * is_new,
+            taints=taints or [{"key": KEY, "value": "runtime-required", "effect": "NoSchedule"}] * is_new,
             capacity={**NodeTemplate().capacity, **({} if is_new else {GPU: "8"})},
         )
         await self.kubelets.add_node(machine.name, template)

@@ -22,6 +22,17 @@ async def test_only_both_start_up_taints_keep_a_pod_to_one_node(fleet, taints):
     assert (pool.launched == 1) is (taints == 2)
 
 
+@pytest.mark.parametrize("taints", [0, 2])
+@on_fleet(0)
+async def test_nodes_that_get_their_start_up_taints_after_joining_are_new(fleet, taints):
+    """SAF-3a: they wait neither for the window nor for each other. Without the taints, they serve and wait."""
+    await fleet.apply(sample("everyday/security-updates")[1:] + sample("gpu-driver"))
+    Autoscaler(fleet, pods=2, taints=taints)
+    await asyncio.sleep(10 * MINUTE)
+    assert [(each.serves, each.reboots) for each in fleet.machines] == [(True, bool(taints))] * 2
+    assert not [key for each in fleet.machines for key in each.node.metadata.annotations if key.endswith("/newNode")]
+
+
 @pytest.mark.parametrize("spec", [{}, {"health": {}}, {"workloads": {"protectFromAutoscalers": True}}])
 @on_fleet(2)
 async def test_a_drained_node_is_consolidated_unless_it_is_protected(fleet, spec):
