@@ -6,8 +6,10 @@ Two NodeWrights cannot both start on a node, because each one's patch tests the 
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from nodewright.api import keys
-from nodewright.engine.constraints.interface import Hold, Situation
+from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.disruption.disruptive import is_disruptive
 from nodewright.engine.node.facts import NodeFacts
@@ -21,7 +23,7 @@ from nodewright.engine.rollout.predecessors import (
 )
 from nodewright.model.health import health_of
 from nodewright.model.reason import Code, Reason
-from nodewright.model.snapshot import CR
+from nodewright.model.snapshot import CR, stalled_reason
 
 _POLL_SECONDS: Final = 5.0
 """The end of another NodeWright's stages does not always trigger a reconcile."""
@@ -41,16 +43,20 @@ def hold_stages(situation: Situation) -> Hold | None:
 
 def hold_starts(situation: Situation) -> Hold | None:
     """Select no node on which such work is in progress, and let a pending uninstall go before a first install."""
-    held = {}
+    held, stalled = {}, None
     is_urgent = urgent_until(situation.snapshot.cr, situation.now) is not None
     for cr in situation.rivals:
         for node in _unfinished(situation):
             if _is_in_the_way(situation, cr, node):
                 held[node.name] = _working(cr, node)
             elif not (node.begun or is_urgent) and _will_uninstall(cr, node):
-                held[node.name] = _reason_on(cr, node)
-    polls = any(each.nodewright for each in held.values())
-    return Hold(nodes=held, ask_again_at=situation.now + _POLL_SECONDS if polls else None) if held else None
+                reason, way_out = _reason_on(cr, node), f"kubectl nodewright urgent {situation.scope.name} --for 2h"
+                held[node.name] = replace(reason, release=f"{reason.release}, or you run: {way_out}")
+                if stalled_reason(cr) and not node.ignored:
+                    text = f"the deletion of NodeWright {cr.name} is stalled; to go ahead of it, run: {way_out}"
+                    stalled = HoldCondition("Stalled", Code.PREDECESSOR.value, text, when_idle=True)
+    again = situation.now + _POLL_SECONDS if any(each.nodewright for each in held.values()) else None
+    return Hold(nodes=held, condition=stalled, ask_again_at=again) if held else None
 
 
 def _unfinished(situation: Situation) -> Iterator[NodeFacts]:

@@ -18,7 +18,7 @@ from nodewright.model.health import NodeHealth, health_of
 from nodewright.model.health_record import HealthRecord
 from nodewright.model.neighbours import is_reclaimed
 from nodewright.model.node_history import changes_of
-from nodewright.model.revisions import Packages, packages_of
+from nodewright.model.revisions import Outcome, Packages, packages_of
 from nodewright.model.rollback_target import what_runs
 
 _ONE_IN: Final = 10
@@ -144,10 +144,13 @@ def _followed_change(context: Context, node: NodeFacts, digests: Collection[str]
 
 def _finished_at(context: Context, node: NodeFacts, digests: Collection[str]) -> float:
     """Return when the node finished the current change, or 0."""
-    if not (node.at_rest or node).complete or (node.health is not None and node.health.unchanged):
+    if node.health is not None and node.health.unchanged:
         return 0.0
     change = next((each for each in reversed(changes_of(context.cr.name, node.node)) if each.ran), None)
     if change is None or (context.scope.rolls_back and not change.rollback):
+        return 0.0
+    awaits_rerun = change.outcome == Outcome.COMPLETE and change.digest in digests and down_since(node.node)
+    if not ((node.at_rest or node).complete or awaits_rerun):
         return 0.0
     # While an edit is held, the nodes still get the configuration before it (CHG-1).
     return seconds(change.ended) if change.digest in digests or context.old_configs else 0.0
@@ -158,15 +161,15 @@ def _has_packages(context: Context, state: NodeHealth) -> bool:
 
 
 def _digests(context: Context) -> set[str]:
-    """Return the revisions that do the same to a host as the current one. An edit of a timeout is no fix."""
+    """Return the revisions whose work is all in the current one. Another timeout or a further package is no fix."""
     stored = {each.digest: each for each in context.snapshot.revisions or () if not each.problem}
     own = context.scope.digest
     if not stored.keys() - {own}:
         return {own}
     effect = _effect(stored[own].packages() if own in stored else packages_of(context.scope.spec))
-    return {own, *(digest for digest, each in stored.items() if _effect(each.packages()) == effect)}
+    return {own, *(digest for digest, each in stored.items() if _effect(each.packages()).items() <= effect.items())}
 
 
-def _effect(packages: Packages) -> object:
+def _effect(packages: Packages) -> dict[str, object]:
     fields = ("image", "containerSHA", "agentImageOverride", "env")
     return {name: (what_runs(each), *map(each.get, fields)) for name, each in packages.items()}

@@ -83,7 +83,10 @@ def _for_rollback(context: Context, health: Health, record: HealthRecord, facts:
     rollback = context.scope.rollback
     if rollback is None or not rollback.is_whole or rollback.request.resumes:
         return health
-    if all(is_ready(facts[it.name].node) for uid, it in record.counted.items() if is_present(uid, it, facts)):
+    present = {uid: facts[it.name] for uid, it in record.counted.items() if is_present(uid, it, facts)}
+    deleted = (record.counted.keys() & _evidence.current_record(context).failed.keys()) - present.keys()
+    was_passed = bool(deleted) and not record.halted  # deleting that node neither starts nor lifts a halt
+    if not was_passed and all(is_ready(each.node) for each in present.values()):
         return health
     return health.model_copy(update={"max_failed": health.max_failed + 1})
 

@@ -134,7 +134,7 @@ def evaluate(
     unproven = is_unproven(own_pick, health, half_done=is_open and bool(half_done(scope, before.values())))
     bar, hold = barred(scope, node, unproven=unproven, failed=failed), hold_on(scope.neighbours, node)
     blocked = bool(untolerated) or bar is not None
-    if is_open and left and not blocked and _was_soaking(scope, node):
+    if is_open and left and not blocked and _was_soaking(scope, node) and not _has_died(scope, node):
         own_pick = None  # it is back in service, so its new work is admitted like any other node's (GUA-2)
     cordon_begun = any(runs_under_cordon(scope, p) for p in under_way)
     cannot_serve = node.spec.unschedulable or not is_ready(node) or hold is not None
@@ -206,7 +206,9 @@ def _with_hold(facts: NodeFacts) -> NodeFacts:
 
 def _with_silence(scope: Scope, facts: NodeFacts) -> NodeFacts:
     """Keep a failed node failed while its kubelet is down. Work that cannot start would hold its batch (SAF-3)."""
-    if facts.pick is None or not (facts.pick.has_failed and facts.begun and facts.unavailable and scope.is_batched):
+    if facts.pick is None or not facts.begun:
+        return facts
+    if not (facts.pick.has_failed and facts.unavailable and scope.is_batched) and not _has_died(scope, facts.node):
         return facts
     is_stuck = facts.outcome is None and not facts.complete and is_silent(facts.node)
     return msgspec.structs.replace(facts, outcome=Outcome.ERRORING) if is_stuck else facts
@@ -244,6 +246,12 @@ def with_health(facts: NodeFacts, health: NodeHealth) -> NodeFacts:
             failed=failed,
         ),
     )
+
+
+def _has_died(scope: Scope, node: Node) -> bool:
+    """Whether the node has failed its soak and its kubelet is down. Its pick may not show the failure yet."""
+    state = health_of(scope.name, node) if is_silent(node) and scope.spec.health and not scope.deleting else None
+    return state is not None and state.phase is Phase.FAILED and state.failure is not None and state.failure.in_soak
 
 
 def _was_soaking(scope: Scope, node: Node) -> bool:
@@ -299,7 +307,7 @@ def _untolerated(scope: Scope, node: Node, own_pick: Pick | None, entries: Itera
     if not node.spec.taints:
         return ()
     lasting, lifecycle = scope.untolerated(node.spec.taints)
-    if scope.keys.cordon not in node.metadata.annotations:
+    if scope.keys.cordon not in node.metadata.annotations and not _has_died(scope, node):
         # An edit that arrives after the node went down, as in its soak, does not put it back to work.
         entries = [each for each in entries if not is_unstarted(each)]
     exempt = is_unfinished(own_pick) and any(_at_work(scope, entry) for entry in entries)

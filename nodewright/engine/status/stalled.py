@@ -175,9 +175,15 @@ def _beyond_rollback(result: PassResult) -> Wanted | None:
     """Return `Stalled` if a rollback stands still, and a node with the withdrawn change is down (RBK-5)."""
     if not result.scope.rolls_back:
         return None
-    if result.outcomes.statuses[Status.IN_PROGRESS] and stalled_reason(result.cr) != Code.UNRESPONSIVE:
+    if result.outcomes.statuses[Status.IN_PROGRESS] and stalled_reason(result.cr) not in (
+        Code.UNRESPONSIVE,
+        *_OF_FAILURES,
+    ):
         return None
-    dead = [name for name, node in result.facts.items() if node.unproven and gives_up_at(node, result.scope.settings)]
+    stopped = (it for it in result.facts.values() if it.unproven and it.outcome is not None and not it.complete)
+    dead = sorted(it.name for it in stopped if is_silent(it.node) and not (it.ignored or it.has_notice))
+    if failed := [name for name in dead if result.facts[name].outcome is Outcome.ERRORING]:
+        return _for_failures(result, failed, _failed(result, failed))
     text = f"the rollback cannot reach {first_names(dead, 'node')}: not Ready"
     return _advising(Code.UNRESPONSIVE, text) if dead else None
 

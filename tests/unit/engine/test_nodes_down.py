@@ -236,3 +236,16 @@ def test_a_node_that_was_dead_from_the_start_is_named_after_the_stage_timeout():
     world.wait(1)
     assert world.says("Stalled") == "NodesUnresponsive"
     assert "y" in re.findall(r"\w+", world.condition("Stalled")["message"])
+
+
+@both
+def test_a_rerun_on_the_nodes_that_are_down_is_no_way_out(health):
+    """UNA-10."""
+    world = Paced(health=health)
+    world.stop("ab")
+    for name in "ab":
+        world.annotate(name, **{f"nodewright.nvidia.com/nodeState_{CR_NAME}": None})
+    world.wait(400)
+    assert (world.go(), world.says("Stalled")) == (False, DOWN)
+    world.back("ab")
+    assert world.go()

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nodewright.model.times import rfc3339
 from tests.unit.engine.guarded_world import POOL, Guarded
 from tests.unit.engine.world import package
 
@@ -89,3 +90,17 @@ def test_a_rename_in_the_middle_of_a_rollout_takes_nothing_from_the_waiting_node
     world.delete_cr("old")
     world.run()
     assert (world.ran("uninstall"), list(world.crs)) == ("", ["new"])
+
+
+def test_a_first_install_behind_a_failed_uninstall_is_stalled_and_its_way_out_works(world):
+    """CHG-12, UNA-9."""
+    world.outcomes["a:driver-1.0.0:uninstall"] = "fail"
+    world.delete_cr("old")
+    world.run()
+    world.cr(packages={"fix": package()}, priority=10)
+    world.wait(60)
+    assert (world.ran("fix"), world.says("Stalled")) == ("", "Predecessor")
+    assert "kubectl nodewright urgent" in world.reason("b").release
+    world.order(**{"urgent-until": rfc3339(world.now + 3600)})
+    world.wait(60)
+    assert (world.status("b"), world.says("Stalled")) == ("complete", None)

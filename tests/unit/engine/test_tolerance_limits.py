@@ -147,6 +147,27 @@ def test_a_rollback_passes_one_dead_node_and_no_other_failure(dead, harmed, halt
     assert (world.says("RolloutStopped"), "c" in world.ran()) == (halt, not halt)
 
 
+def test_a_rollback_continues_when_its_dead_node_is_deleted():
+    """RBK-5."""
+    world = rolling_back("abcd")
+    world.boot("a", "old", ready="Unknown")
+    world.wait(620)
+    assert world.ran("apply") == "abc"
+    world.delete_node("a")
+    world.wait(200)
+    assert (world.says("RolloutStopped"), world.ran("apply")) == (None, "abcd")
+
+
+def test_deleting_a_node_that_halted_a_rollback_lifts_nothing():
+    """RBK-5, HLT-7a."""
+    world = rolling_back("abc")
+    world.gpus("a", 7)
+    world.wait(700)
+    world.delete_node("a")
+    world.wait(200)
+    assert (world.says("RolloutStopped"), world.ran("apply")) == (HALT, "ab")
+
+
 def protected(world):
     return "".join(name for name, node in world.nodes.items() if set(ANNOTATIONS) <= node.metadata.annotations.keys())
 

@@ -552,8 +552,8 @@ def test_an_edit_that_removes_an_item_with_its_interrupt_keeps_one_that_the_undo
         assert (world.ran(":interrupt"), world.says("Ready")) == (wanted, "NodesConverged")
 
 
-@pytest.mark.parametrize("way_out", ["rollback", "timeout"])
-def test_a_rollback_gets_past_nodes_that_are_down_and_an_edit_that_runs_nothing_does_not(way_out):
+@pytest.mark.parametrize("way_out", ["rollback", "timeout", "package"])
+def test_a_rollback_gets_past_nodes_that_are_down_and_an_unrelated_edit_does_not(way_out):
     """UNA-10."""
     world = installed()
     world.plain("2.0.0")
@@ -565,6 +565,10 @@ def test_a_rollback_gets_past_nodes_that_are_down_and_an_edit_that_runs_nothing_
     if way_out == "rollback":
         world.rollback()
         assert world.ran("1.0.0:apply") == "c"
+    elif way_out == "package":
+        world.cr(packages={"driver": package("2.0.0", **DRAINS), "tools": package()})
+        world.run()
+        assert (world.ran("tools"), world.says("Stalled")) == ("", "NodesDownAfterChange")
     else:
         world.plain("2.0.0", pkg={"interrupt": {"type": "noop"}, "stageTimeout": "2h"})
         assert world.says("Stalled") == "NodesDownAfterChange"
