@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from nodewright.api import keys
+from nodewright.api.status import Status
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.engine.disruption.disruptive import is_disruptive
@@ -19,6 +20,7 @@ from nodewright.engine.rollout.predecessors import (
     has_to_uninstall,
     is_deleting,
     is_disabled,
+    is_paused,
     sort_key,
 )
 from nodewright.model.health import health_of
@@ -64,10 +66,14 @@ def _unfinished(situation: Situation) -> Iterator[NodeFacts]:
 
 
 def _is_in_the_way(situation: Situation, cr: CR, node: NodeFacts) -> bool:
-    if not _works_on(cr, node.node):
-        return False
+    is_working = _works_on(cr, node.node)
     if situation.scope.deleting or is_deleting(cr):
-        return not ((health := health_of(cr.name, node.node)) and health.is_checked)
+        return is_working and not ((health := health_of(cr.name, node.node)) and health.is_checked)
+    # The node shows a pause until that NodeWright has planned it again, which matters after `resume --all`.
+    shows_pause = node.node.metadata.annotations.get(keys.status_key(cr.name)) == Status.PAUSED
+    is_suspended = shows_pause and not is_disabled(cr) and urgent_until(situation.snapshot.cr, situation.now) is None
+    if not (is_working or is_suspended):
+        return False
     # A driver would be built for the outgoing kernel, and would skip its soak under that cordon.
     is_changing = keys.cordon_key(cr.name) in node.node.metadata.annotations and not node.own_cordon
     return is_changing and sort_key(cr) > sort_key(situation.snapshot.cr) and is_disruptive(situation.scope, node)
@@ -85,4 +91,5 @@ def _will_uninstall(cr: CR, node: NodeFacts) -> bool:
 def _working(cr: CR, node: NodeFacts) -> Reason:
     text = f"waiting for NodeWright {cr.name}{' (being deleted)' * is_deleting(cr)}, which is working on {node.name}"
     command = f"kubectl nodewright explain {cr.name} {node.name}"
-    return Reason(Code.PREDECESSOR, text, "that work ends", command=command, nodewright=cr.name, predecessor=cr.name)
+    release = f"you run: kubectl nodewright resume {cr.name}" if is_paused(cr) else "that work ends"
+    return Reason(Code.PREDECESSOR, text, release, command=command, nodewright=cr.name, predecessor=cr.name)

@@ -43,7 +43,9 @@ def hold(situation: Situation) -> Hold | None:
         if not is_free and not (name in held and held[name].nodewright) and (reason := turn.behind_rollback(node.node)):
             held[name] = reason
     for name in list(held) if barrier is None and has_rounds(situation.scope.spec) else ():
-        if is_in_a_round(situation.scope, facts[name]):
+        node = facts[name]
+        is_midway = node.own_cordon and node.outcome is None and has_begun_disruption(situation.scope, node)
+        if is_midway or is_in_a_round(situation.scope, node):
             del held[name]
             if (reason := turn._holding_a_round(facts[name])) is not None:
                 held[name] = reason

@@ -153,3 +153,38 @@ def test_a_round_is_not_ready_between_its_batches(tmp_path):
     world.inspect_now()
     world.wait(HOUR)
     assert (("complete", 1) in shown, shown[-1]) == (False, ("complete", 0))
+
+
+def add_driver(world):
+    driver = package(interrupt={"type": "reboot"})
+    world.cr("driver", packages={"driver": driver}, priority=1, health={"soak": "2m"})
+    world.wait(30)
+
+
+@pytest.mark.parametrize("order", ["pause", "none"])
+def test_no_driver_starts_on_a_node_whose_updates_are_half_installed(tmp_path, order):
+    """DAY-3."""
+    world = Scripted(tmp_path)
+    world.apply_updates()
+    world.due, world.outcomes["n1:os-1.0.0:config"] = {"n1"}, "hang"
+    world.inspect_now()
+    world.wait(30)
+    world.order(**{order: "true"})
+    world.run()
+    add_driver(world)
+    assert [job for job, _ in world.started if "driver" in job] == []
+    world.outcomes.clear()
+    world.order(**{order: "false"})
+    world.wait(600)
+    assert (world.status("n1"), world.status("n1", "driver"), world.cordoned()) == ("complete", "complete", [])
+
+
+def test_a_driver_that_arrives_in_a_first_update_does_not_turn_an_outage_into_a_failure(tmp_path):
+    """DAY-6."""
+    world = Scripted(tmp_path)
+    world.due, world.outages, world.outcomes["n1:os-1.0.0:apply"] = {"n1"}, 1, "hang"
+    world.apply_updates(health={})
+    add_driver(world)
+    world.outcomes.clear()
+    world.wait(HOUR)
+    assert (world.reason("Stalled"), world.due, world.cordoned()) == (None, set(), [])
