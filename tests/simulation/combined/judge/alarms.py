@@ -57,7 +57,8 @@ class Alarms(Check):
             if each.causes(*CAN_FAIL) and (each.gone_at is not None or each.reported(rollout.name) != "complete")
             if not self._is_blameless(rollout, each, proven)
         ]
-        if len(suspects) <= rollout.tolerates(len(proven)):
+        untried = [each for each in suspects if set(proven).isdisjoint(record.peers(rollout, each))]
+        if len(suspects) <= rollout.tolerates(len(proven)) and len(untried) <= rollout.tolerates(0):
             yield f"UNA-1 false-halt: {rollout.name} halts for [{names(suspects)}] after [{names(proven)}] passed"
 
     def _is_blameless(self, rollout: Rollout, host: Host, proven: list[Host]) -> bool:
