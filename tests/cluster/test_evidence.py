@@ -14,7 +14,6 @@ from tests.cluster.test_unattended import reboots
 from tests.simulation.hand import merged
 from tests.simulation.ordinary.manifests import sample
 
-pytestmark = pytest.mark.slow
 KERNEL = {"item": "osUpdates[linux-image]", "before": "1", "after": "2", "interrupt": True}
 DUE = f"stage=inspect:fail=1,message={json.dumps({'result': 'differs', 'changes': [KERNEL]})}"
 QUICK = {"stableFor": "1s", "soak": "2s"}
@@ -43,6 +42,7 @@ async def die(s, node):
     await s.stage.kubelets.down(node, mark_unknown=True)
 
 
+@pytest.mark.slow
 @scenario(within=720)
 async def test_a_kernel_that_locks_up_after_its_soak_stops_the_updates_until_the_nodes_return(s: Scenario) -> None:
     """UNA-10. This waits the five minutes until `Stalled`."""
@@ -87,6 +87,7 @@ async def test_a_kernel_without_the_gpu_driver_stops_at_one_node(s: Scenario) ->
     assert (s.ran("config"), s.cr().is_true("Ready")) == (1, False)
 
 
+@pytest.mark.slow
 @scenario(within=360)
 async def test_a_driver_that_awaits_approval_holds_no_update(s: Scenario) -> None:
     """DAY-3."""
@@ -101,6 +102,7 @@ async def test_a_driver_that_awaits_approval_holds_no_update(s: Scenario) -> Non
     assert ([reboots(s, node) for node in nodes], s.ran("apply", cr=driver)) == ([1, 1, 1], 1)
 
 
+@pytest.mark.slow
 @scenario(within=240)
 async def test_a_drain_is_retried_for_a_primary_that_moves_only_under_a_cordon(s: Scenario) -> None:
     """DRN-4."""
@@ -119,6 +121,7 @@ async def test_a_drain_is_retried_for_a_primary_that_moves_only_under_a_cordon(s
     await s.client.delete(workload_pods.RESOURCES["PodDisruptionBudget"], s.name, namespace="default")
 
 
+@pytest.mark.slow
 @scenario(within=240)
 async def test_a_canary_passes_only_after_a_whole_soak_without_a_crash(s: Scenario) -> None:
     """UNA-3."""
@@ -148,12 +151,14 @@ async def die_in_the_second_soak(s, good, bad):
     assert (s.cr().is_true("Progressing"), s.node(first).spec.get("unschedulable")) == (False, None)
 
 
+@pytest.mark.slow
 @scenario(within=300)
 async def test_the_rollback_of_a_version_names_the_unreachable_node_immediately(s: Scenario) -> None:
     """RBK-5."""
     await die_in_the_second_soak(s, package(interrupt={"type": "reboot"}), {"version": "2.0.0"})
 
 
+@pytest.mark.slow
 @scenario(within=300)
 async def test_the_rollback_of_a_setting_names_the_unreachable_node_immediately(s: Scenario) -> None:
     """RBK-5."""
