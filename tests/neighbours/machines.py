@@ -71,6 +71,7 @@ class Machines:
                 await self._kubelets.wait_ready()
                 self._group.start_soon(informer.run)
                 task_status.started()
+        await anyio.sleep(1)  # TLS connections close after the client, and need the loop for that
 
     def stop(self):
         self._group.cancel_scope.cancel()

@@ -58,3 +58,14 @@ async def test_a_recipe_finishes_although_each_drain_can_launch_a_node(fleet, na
     assert (fleet.unfinished, pool.lost, fleet.raised["Stalled"]) == ([], [], 0)
     assert [each.reboots for each in fleet.machines if each.node] == [1] * 5
     assert pool.launched <= 10
+
+
+@pytest.mark.slow
+@on_fleet(5)
+async def test_nodes_that_expire_in_their_change_are_reported_as_removed(fleet):
+    """No annotation prevents an expiry."""
+    fleet.on("down", lambda machine: machine.taint("karpenter.sh/disrupted"))
+    fleet.on("down", lambda machine: machine.delete(), after=90)
+    await fleet.apply(sample("gpu-driver"))
+    message = fleet.conditions["Stalled"]["message"]
+    assert ("removed" in message, "have failed" in message, fleet.raised["TaintNotTolerable"]) == (True, False, 0)
