@@ -12,6 +12,7 @@ from nodewright.model.objects import CORDON_TAINT
 from tests.unit.engine.guarded_world import MARKED, REBOOTS, Guarded
 from tests.unit.engine.health_world import DRAINS
 from tests.unit.engine.world import CR_NAME, package
+from tests.unit.rollback.fleets import installed
 
 DOWN, HOUR = "NodesDownAfterChange", 3600
 
@@ -249,3 +250,30 @@ def test_a_rerun_on_the_nodes_that_are_down_is_no_way_out(health):
     assert (world.go(), world.says("Stalled")) == (False, DOWN)
     world.back("ab")
     assert world.go()
+
+
+@pytest.mark.parametrize(("names", "stalled"), [("abz", None), ("ab", DOWN)])
+def test_soaking_nodes_may_lose_power_together_with_an_unchanged_one(names, stalled):
+    """UNA-10, HLT-6."""
+    world = Guarded("abz")
+    world.roll(count=2, pkg={}, soak="10m")
+    world.wait(100)
+    for boot, ready in (("old", "Unknown"), ("new", "True")):
+        for name in names:
+            world.boot(name, boot, ready=ready)
+        world.wait(30)
+    world.wait(1500)
+    assert (world.says("Stalled"), "z" in world.ran()) == (stalled, not stalled)
+
+
+@pytest.mark.parametrize(
+    ("edit", "stalled"), [({"stageTimeout": "5m"}, DOWN), ({"env": [{"name": "A", "value": "b"}]}, None)]
+)
+def test_an_edit_that_changes_nothing_on_a_host_is_no_fix(edit, stalled):
+    """UNA-10."""
+    world = installed({}, "ab")
+    for name in "ab":
+        world.boot(name, "old", ready="Unknown")
+    world.plain(pkg=edit)
+    world.wait(400)
+    assert world.says("Stalled") == stalled

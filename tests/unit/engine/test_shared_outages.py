@@ -145,3 +145,17 @@ def test_a_node_that_still_fails_after_an_outage_gets_one_more_timeout():
     for time, halt in ((590, None), (20, HALT)):
         world.wait(time)
         assert world.says("RolloutStopped") == halt
+
+
+def test_an_outage_also_covers_the_devices_that_a_node_must_keep():
+    """HLT-1, HLT-6."""
+    assert [lose_gpus(verifying("ab", checks=[], keepDevices=True), each) for each in ("ab", "a")] == [None, HALT]
+
+
+@pytest.mark.parametrize(("passed_for", "halt"), [(3500, HALT), (3700, None)])
+def test_a_node_with_an_earlier_change_is_unchanged_after_an_hour(passed_for, halt):
+    """HLT-6."""
+    world = verifying("ab", count=2)
+    world.wait(60 + passed_for)
+    world.roll("2.0.0", pkg={})
+    assert stop(world, "ab") == halt
