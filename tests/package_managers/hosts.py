@@ -154,8 +154,9 @@ def kernel(number, files=None, size=1):
         f"cp /boot/vmlinuz-{name} /boot/initrd.img-{name}; update-grub\n",
         "/DEBIAN/postrm": f"#!/bin/sh -e\nrm -f /boot/initrd.img-{name}; update-grub\n",
     }
-    image = f"linux-image-{name}"
-    return [deb(image, number, "", own | (files or {})), deb("linux-image-nvidia", number, f"Depends: {image}")]
+    image, source = f"linux-image-{name}", "Source: linux-signed"
+    meta = deb("linux-image-nvidia", number, f"{source}\nDepends: {image}")
+    return [deb(image, number, source, own | (files or {})), meta]
 
 
 class AptHost(_Host):

@@ -125,6 +125,14 @@ def test_a_failed_build_leaves_the_old_kernel_a_clean_database_and_the_other_fix
     assert (apt.patch().result, apt.default) == ("same", NEW)
 
 
+def test_a_failed_kernel_that_cannot_be_removed_is_not_the_default_of_a_later_menu(apt, monkeypatch):
+    with_dkms(apt, "exit 1", HEADERS)
+    monkeypatch.setattr("nodewright.agent.declared.updates.apt.Apt._kernel_packages", lambda *_: [])
+    assert apt.stage()[0] == 1
+    apt.sh("update-grub")
+    assert (apt.kernels, apt.default) == ([OLD, NEW], OLD)
+
+
 def test_an_attempt_that_is_killed_after_a_failed_build_is_cleaned_up_by_the_next(apt, monkeypatch):
     with_dkms(apt, "exit 1", HEADERS)
     with monkeypatch.context() as patch:

@@ -115,6 +115,9 @@ class Install:
         removable = [self._manager._kernel_packages(each) for each in problems]
         for packages in filter(None, removable):
             self._manager._remove(packages)
+        for kernel in (each for each in _boot_loader.installed(machine) if each in problems):
+            with contextlib.suppress(AgentError):  # the menu may not list it yet; the next line checks one that does
+                _boot_loader.keep_running(machine, kernel, problems[kernel])
         self._keep_running_kernel()
         if all(removable) or failure is None:
             self.finish()

@@ -31,6 +31,8 @@ _OWN_INDEXES: Final = (
     "-oAcquire::Languages=none",
 )
 _INSTALL: Final = ("install", "--no-install-recommends", "-oAPT::Get::AutomaticRemove=false")
+_ONLY_NAMED: Final = "-oAPT::Get::Upgrade-By-Source-Package=false"
+"""Otherwise Debian's kernel brings its meta packages along, and cannot be removed again."""
 _SECURITY: Final = re.compile(r"(^|,)[anl]=([^,]*[-/])?security(,|$)", re.IGNORECASE)
 _PLANNED: Final = re.compile(r"^Inst (\S+) (?:\[(\S+)\] )?\((\S+)", re.MULTILINE)
 _REMOVED: Final = re.compile(r"^(?:Remv|Purg) (\S+)", re.MULTILINE)
@@ -124,7 +126,7 @@ class Apt:
         before, names = self._packages(), {*broken, *(each.name for each in self.missing(begun) if each.before)}
         with self._without([each for each in before.keys() - names if not self.may_change(each)]) as apt:
             again = [name for name, state in broken.items() if state != "unpacked" or begun]
-            options = ("--no-remove", "--fix-broken", "--only-upgrade")
+            options = ("--no-remove", "--fix-broken", "--only-upgrade", _ONLY_NAMED)
             transact(self.machine, *apt, *_INSTALL, *options, "--", *again, lock=LOCK)
         known = {(name, each.version) for name, each in before.items()} | {(each.name, each.after) for each in begun}
         for name, each in self._packages().items():
@@ -235,7 +237,7 @@ def _installing(updates: Sequence[Update]) -> list[str]:
     drops = sorted({f"{name}-" for each in updates for name in each.drops})
     names = [f"{each.name}={each.after}" for each in updates]
     kept = "-oAPT::Keep-Downloaded-Packages=true"
-    return [*_INSTALL, kept, *["--no-remove"] * (not drops), "--", *names, *drops]
+    return [*_INSTALL, kept, _ONLY_NAMED, *["--no-remove"] * (not drops), "--", *names, *drops]
 
 
 def _is_droppable(name: str) -> bool:
