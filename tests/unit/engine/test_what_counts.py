@@ -85,6 +85,13 @@ def passed(_):
     return Trial().begin()
 
 
+@row("It passed its checks and its soak.")
+def updated(folder):
+    world = Updated(folder, ["n1", "n2"])
+    world.ignore("n2")
+    return world.begin()
+
+
 @row("It recovered from a blip, and passed a second soak.")
 def blip(_):
     world = Trial().begin(100)
