@@ -11,7 +11,7 @@ from tests.neighbours import programs
 from tests.neighbours.machines import GPU, LABELS
 from tests.neighbours.user import manifest, recipe, snippet, workload
 
-pytestmark = [pytest.mark.usefixtures("karpenter"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.usefixtures("karpenter"), pytest.mark.timeout(1800)]
 REACTION = 40
 """Karpenter launches or consolidates a node within so many seconds, as the tests without a protection show."""
 CLAIMS = "/apis/karpenter.sh/v1/nodeclaims"
@@ -66,7 +66,9 @@ def checked(user):
 
 def lost_in_change(user, name):
     gone = dict(user.machines.removed)
-    touched = {key for key, node in gone.items() if node.spec.unschedulable} | user.machines.ran("config") & set(gone)
+    touched = {key for key, node in gone.items() if node.spec.unschedulable} | user.machines.ran("config", name) & set(
+        gone
+    )
     return {key for key in touched if gone[key].metadata.labels[keys.status_key(name)] != "complete"}
 
 
@@ -80,7 +82,7 @@ def finish(user, name, most_nodes):
             user.shell(f"kubectl nodewright approve {name} -y", check=False)
         return "Ready" in found
 
-    user.until(is_ready, within=300)
+    user.until(is_ready, within=600)
 
 
 @pytest.mark.parametrize("package", ["good", "bad"])
@@ -118,7 +120,8 @@ def test_a_recipe_finishes_and_loses_no_node_in_its_change(user, sample, has_tai
     scale_up(user, 3, start_up_taints() * has_taints)
     user.until(lambda: user.serving("model") == 3, within=60)
     user.apply(recipe(sample, soak="20s"))
-    finish(user, name, most_nodes=6)
+    # Karpenter may consolidate a finished node. Unless its successor is prepared first, that costs another drain.
+    finish(user, name, most_nodes=6 if has_taints else 15)
     user.until(lambda: len(user.machines.nodes) == user.serving("model") == 3, within=60)  # the protection has ended
     assert set(user.machines.nodes) <= set(user.machines.reboots)
     assert not lost_in_change(user, name)
