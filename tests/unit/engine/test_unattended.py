@@ -1,6 +1,7 @@
 """Noise that lasts through edits and restarts (UNA). `tests/simulation/ordinary` has the whole rollouts."""
 
 import pytest
+from msgspec.structs import replace
 
 from tests.unit.engine.cluster import CR_NAME, package
 from tests.unit.engine.guarded_world import BROKEN, Guarded
@@ -110,3 +111,30 @@ def test_a_canary_that_keeps_rebooting_fails_although_no_check_ever_sees_it_down
         world.boot("a", str(number))
     world.wait(2000)
     assert (world.says("Stalled"), world.status("a")) == (stalled, "erroring" if stalled else "complete")
+
+
+def test_after_a_completed_rollout_one_node_that_joins_may_fail_and_a_second_halts():
+    """UNA-4."""
+    world = Guarded("a")
+    world.roll(pkg={}, count=3)
+    world.wait(100)
+    for name, halt in (("b", None), ("c", "TooManyFailures")):
+        world.outcomes[f"{name}:driver-1.0.0:apply"] = "fail"
+        world.add_node(name)
+        node = world.nodes[name]
+        world.nodes[name] = replace(node, metadata=replace(node.metadata, creation_timestamp=world.stamp()))
+        world.wait(100)
+        assert (world.status(name), world.says("RolloutStopped")) == ("erroring", halt)
+
+
+@pytest.mark.parametrize(("gpus_before", "stalled"), [(0, None), (8, "TooManyFailures")])
+def test_a_halt_for_an_earlier_fault_needs_no_person_while_another_node_may_still_pass(gpus_before, stalled):
+    """UNA-1, UNA-2."""
+    world = Guarded("ab")
+    for name in "ab":
+        world.gpus(name, gpus_before)
+    world.roll(pkg={}, count=2, soak="1h")
+    world.gpus("a", 8)
+    world.gpus("b", 0)
+    world.wait(700)
+    assert (world.says("RolloutStopped"), world.says("Stalled")) == ("TooManyFailures", stalled)
