@@ -59,7 +59,8 @@ class User:
             world.report.interventions += any(it.withdrawn or any(map(it.missing, sound)) for it in waiting)
         if world.scenario.self_healing and not all(each.is_rolled_back for each in waiting):
             world.complain(f"GUA-7 needs-a-person: nothing is wrong, and the rollout stands still with {reasons}")
-        self._seen.append([(row["node"], row["reason"]) for each in explained.values() for row in each["nodes"]])
+        rows = [(row["node"], row["reason"]) for each in explained.values() for row in each["nodes"]]
+        self._seen.append(rows or [each.conditions.get("Stalled", {}).get("reason") for each in waiting])
         if self._seen.count(self._seen[-1]) > 2:
             world.complain(f"GUA-7 no-way-out-{reasons}: following explain twice has changed nothing")
             return False
