@@ -117,6 +117,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "24103",
         "24139",
         "24233",
+        "31117",
         "--tell",
     )
 

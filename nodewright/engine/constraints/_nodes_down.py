@@ -3,7 +3,7 @@
 from typing import Final
 
 from nodewright.engine.constraints.interface import Hold, HoldCondition, Situation, is_at_work
-from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive
+from nodewright.engine.disruption.disruptive import has_begun_disruption, is_disruptive, only_undoes
 from nodewright.model._down import Downs
 from nodewright.model.reason import Code, Reason
 from nodewright.model.snapshot import stalled_reason
@@ -27,6 +27,8 @@ def hold(situation: Situation) -> Hold | None:
             continue
         if has_begun_disruption(situation.scope, node):
             continue
+        if (rollback := situation.scope.rollback) and rollback.request.resumes and only_undoes(situation.scope, node):
+            continue  # it gets nothing of the unfinished target (RBK-5)
         held[name] = reason
         if is_at_work(node) and is_disruptive(situation.scope, node):
             returned[name] = reason

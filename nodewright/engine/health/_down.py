@@ -38,10 +38,15 @@ def with_late_reboot(context: Context, node: NodeFacts, state: NodeHealth) -> No
     if context.now > seconds(state.since) + WATCH_SECONDS:
         return state
     others = (change for cr in context.snapshot.crs for change in changes_of(cr.name, node.node))
-    is_ordered = any(each.cordoned >= state.since for each in others if each.ended != state.since)
+    later = (each for each in others if each.ended != state.since and each.cordoned >= state.since)
+    back = max(
+        (seconds(it.last_transition_time) for it in node.node.status.conditions if it.type == "Ready"), default=0
+    )
+    is_ordered = any(not each.uncordoned or back <= seconds(each.uncordoned) for each in later)
+    state = replace(state, passed_boot=node.node.status.node_info.boot_id)
     if node.node.spec.unschedulable or node.has_notice or node.ignored or is_ordered:
-        return replace(state, passed_boot="")
-    return replace(state, passed_boot=node.node.status.node_info.boot_id, crashed=crash_time(context, node, state))
+        return state
+    return replace(state, crashed=crash_time(context, node, state))
 
 
 def with_downs(
@@ -147,7 +152,9 @@ def _finished_at(context: Context, node: NodeFacts, digests: Collection[str]) ->
     if node.health is not None and node.health.unchanged:
         return 0.0
     change = next((each for each in reversed(changes_of(context.cr.name, node.node)) if each.ran), None)
-    if change is None or (context.scope.rolls_back and not change.rollback):
+    # A rollback to a revision that never completed still rolls it out, so the nodes that had it count.
+    is_undo = context.scope.rolls_back and not (context.scope.rollback and context.scope.rollback.request.resumes)
+    if change is None or (is_undo and not change.rollback):
         return 0.0
     awaits_rerun = change.outcome == Outcome.COMPLETE and change.digest in digests and down_since(node.node)
     if not ((node.at_rest or node).complete or awaits_rerun):

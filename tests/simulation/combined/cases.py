@@ -242,6 +242,9 @@ CASES |= {
     "lock-ups-of-a-finished-fleet": _case(_gpu(4), _LOCK_UPS | {"seconds": 400}, self_healing=True),
     "lock-ups-and-a-rollback": _case(_gpu(1, health=_SOAKS), _LOCK_UPS, _at("", "rollback", 600), installed=_FIRST),
     "crashes": _case(_gpu(1, health=_SOAKS), _CRASHES),
+    "crashes-after-a-successor": _case(
+        _gpu(2, health=health("gpus")) | {"kernel": kernel(priority=150)}, _CRASHES | {"at": 400}
+    ),
     "crashes-and-a-fix": _case(_gpu(1, health=_SOAKS), _CRASHES, _at("", "edit-version", 600), self_healing=True),
     "zone-outage-in-a-soak": _case(
         _gpu(2, health=_ROLLS_BACK), _at("soaking", "zone-outage", 30), installed=_FIRST, unattended=True
