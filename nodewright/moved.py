@@ -26,6 +26,8 @@ MOVED = {
     "nodewright.agent.declared.lines": "nodewright.agent.declared.editing.lines",
     "nodewright.agent.declared.os_packages": "nodewright.agent.declared.system.os_packages",
     "nodewright.agent.declared.reboot_required": "nodewright.agent.declared.system.reboot_required",
+    "nodewright.agent.declared.revert.boot_menu": "nodewright.agent.declared._grub.boot_menu",
+    "nodewright.agent.declared.revert.grub_script": "nodewright.agent.declared._grub.grub_script",
     "nodewright.agent.declared.rewrites": "nodewright.agent.declared.editing.rewrites",
     "nodewright.agent.declared.scripts": "nodewright.agent.declared.system.scripts",
     "nodewright.agent.declared.sysctls": "nodewright.agent.declared.kernel.sysctls",

@@ -91,4 +91,8 @@ def test_what_cannot_be_uninstalled_or_runs_nowhere_again_leaves_no_entry(comman
     world.cr(packages={"kernel": package(**OFF)})
     world.run()
     carry_out(world, command, "n1")
+    if command == "rerun":  # it retries the uninstall
+        world.outcomes.clear()
+        world.run()
+        assert [what for what, _ in world.started].count("n1:kernel-1.0.0:uninstall") == 2
     assert world.state("n1") == {}

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.updates.manager import Update
 from nodewright.agent.errors import AgentError
 from tests.unit.host.updates import Source, _Manager

@@ -99,6 +99,8 @@ class Tools:
             return [each for each in words if each.split("=")[0] not in gone] + options.get("--args", "").split()
 
         def run(*arguments):
+            if arguments == ("--default-kernel",):
+                return ""  # these hosts have no kernel in /boot
             options = dict(each.split("=", 1) for each in arguments)
             if "--update-kernel" in options:
                 self.entry, text = edited(self.entry, options), self.tree.text("/etc/default/grub")

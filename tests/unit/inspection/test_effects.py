@@ -45,6 +45,7 @@ def test_an_inspection_that_cannot_tell_is_unknown(fleet):
     """CFG-4"""
     world = fleet(done=True, host={"rebootWhenRequired": True}, **IF_NEEDED, **REPORT)
     (world.hosts["n1"] / "/usr/bin/apt-get").unlink()
+    world.hosts["n1"].put("/usr/bin/tdnf")  # a host without any package manager is judged by the sentinel file
     world.inspect_now()
     report = world.finding().report
     assert (report.result, "cannot tell whether rebootWhenRequired" in report.message) == ("unknown", True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nodewright.agent.declared.revert import _boot_loader
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.revert.store import Store
 from nodewright.agent.errors import AgentError
 from nodewright.agent.host import Host

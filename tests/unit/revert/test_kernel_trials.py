@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.item import Difference
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.updates.os_updates import OsUpdates
 from nodewright.agent.errors import AgentError
 from nodewright.agent.revert_contract import DIRECTORY, REVERTED

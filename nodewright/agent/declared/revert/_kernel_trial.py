@@ -12,10 +12,11 @@ from shlex import quote
 from typing import Final, NamedTuple
 
 from nodewright.agent import durable
+from nodewright.agent.declared._grub import _boot_loader
+from nodewright.agent.declared._grub._boot_loader import EARLIER, PIN
+from nodewright.agent.declared._grub.grub_script import MenuError
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader, trial_boot
-from nodewright.agent.declared.revert._boot_loader import EARLIER, PIN
-from nodewright.agent.declared.revert.grub_script import MenuError
+from nodewright.agent.declared.revert import trial_boot
 from nodewright.agent.declared.revert.store import Change, Store, as_lines, put
 from nodewright.agent.revert_contract import Protection
 

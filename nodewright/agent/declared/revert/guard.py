@@ -8,9 +8,10 @@ from typing import Final
 
 from nodewright.agent import durable
 from nodewright.agent.declared import entries
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import Stored
-from nodewright.agent.declared.revert import _boot_loader, _kernel_trial, confirmation, probes, records, trial_boot
+from nodewright.agent.declared.revert import _kernel_trial, confirmation, probes, records, trial_boot
 from nodewright.agent.declared.revert.steps import Steps
 from nodewright.agent.declared.revert.store import UNITS, Store
 from nodewright.agent.declared.system.os_packages import OsPackage

@@ -12,12 +12,12 @@ from typing import Final
 
 from nodewright.agent import durable
 from nodewright.agent.declared import entries
+from nodewright.agent.declared._grub import _boot_loader
+from nodewright.agent.declared._grub.boot_menu import BootEntry, default_entry
+from nodewright.agent.declared._grub.grub_script import MenuError
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.machine import Machine
 from nodewright.agent.declared.record import digest
-from nodewright.agent.declared.revert import _boot_loader
-from nodewright.agent.declared.revert.boot_menu import BootEntry, default_entry
-from nodewright.agent.declared.revert.grub_script import MenuError
 from nodewright.agent.declared.revert.store import Change, Store, as_lines, put
 from nodewright.agent.revert_contract import DIRECTORY
 

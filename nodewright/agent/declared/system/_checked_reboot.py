@@ -11,8 +11,8 @@ from pathlib import PurePosixPath
 from typing import Callable, Final
 
 from nodewright.agent import durable
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _installed, _next_kernel
 from nodewright.agent.errors import AgentError
 from nodewright.agent.report import _REBOOT_NOTE

@@ -6,8 +6,8 @@ import re
 from collections.abc import Collection
 from typing import Final
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system._installed import owners_of
 
 _KERNEL_ITSELF: Final = re.compile(r"linux-(image-.*|modules-\d.*)|kernel[\d.]*(-(uek|rt|64k))?(-modules)?(-core)?")

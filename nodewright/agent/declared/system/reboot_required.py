@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.item import Difference
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _installed, _next_kernel
 from nodewright.agent.errors import AgentError
 from nodewright.agent.report import REBOOT_ITEM

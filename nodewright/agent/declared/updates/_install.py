@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from nodewright.agent import durable
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.ledger import DIRECTORY
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.updates import kernels
 from nodewright.agent.declared.updates.manager import LOCK, Manager, Update

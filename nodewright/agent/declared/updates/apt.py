@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Callable, Final, NamedTuple
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import APT, CONFIGURE, transact

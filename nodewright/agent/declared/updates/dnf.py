@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from nodewright.agent import durable
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine, Result
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import transact

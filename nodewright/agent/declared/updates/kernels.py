@@ -7,8 +7,8 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Callable, Final
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.transactions import manager_name, transact
 from nodewright.agent.declared.updates.manager import Manager, Update

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, Final
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.item import Difference, Item, Record, digest
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _installed, _next_kernel, reboot_required
 from nodewright.agent.declared.system.reboot_required import NoAnswerError
 from nodewright.agent.declared.system.transactions import manager_name

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Callable, Final
 
+from nodewright.agent.declared._grub import _boot_loader
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import _boot_loader
 from nodewright.agent.declared.system import _next_kernel
 from nodewright.agent.declared.system.os_packages import OsPackage
 from nodewright.agent.declared.system.reboot_required import NoAnswerError

@@ -12,11 +12,11 @@ from shlex import quote
 from typing import Any, Final
 
 from nodewright.agent import durable
+from nodewright.agent.declared._grub import boot_menu
+from nodewright.agent.declared._grub.grub_script import MenuError
 from nodewright.agent.declared.files import HEADER
 from nodewright.agent.declared.ledger import DIRECTORY
 from nodewright.agent.declared.machine import Machine
-from nodewright.agent.declared.revert import boot_menu
-from nodewright.agent.declared.revert.grub_script import MenuError
 from nodewright.agent.errors import AgentError
 from nodewright.agent.revert_contract import DIRECTORY as REVERT_DIRECTORY
 

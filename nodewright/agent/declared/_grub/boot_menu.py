@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from nodewright.agent.declared.revert.grub_script import Command, MenuError, flattened, parse
+from nodewright.agent.declared._grub.grub_script import Command, MenuError, flattened, parse
 
 _KERNELS: Final = frozenset({"linux", "linux16", "linuxefi"})
 _LOADERS: Final = _KERNELS | {"initrd", "initrd16", "initrdefi", "devicetree", "boot"}
