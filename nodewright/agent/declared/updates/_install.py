@@ -68,7 +68,7 @@ class Install:
         self._transact(rest, selection)
 
     def choose_kernel(self) -> None:
-        """Leave a default kernel that fits, whoever has installed it."""
+        """Leave a default kernel that fits, also if another program has installed it."""
         machine = self._machine
         if kernels._ready_again(machine):
             _boot_loader.release(machine)
