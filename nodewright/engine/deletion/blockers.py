@@ -100,12 +100,13 @@ _HOLDS: Final = frozenset({
     Code.POD_NOT_CREATED, Code.POD_WAITING, Code.CONFIG_TAKEN, Code.IMAGE_PULL, Code.OVERDUE, Code.BUDGET_ZERO,
     Code.INVALID_SPEC, Code.UNRESPONSIVE, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
     Code.DOMAIN_BUSY, Code.DOMAIN_TOO_LARGE, Code.BUDGET_USED_UP, Code.HELD_BY_CONTROLLER, Code.REPLICA_NOT_READY,
-    Code.DRAIN_DEFERRED,
+    Code.DRAIN_DEFERRED, Code.PREDECESSOR,
 })  # fmt: skip
 """The reasons that can block an uninstall for a long time. All others resolve without help."""
 _PASSING: Final = frozenset({
     Code.DRAIN_BLOCKED, Code.PROTECTED_PODS, Code.NODES_BUSY, Code.OUTSIDE_WINDOW, Code.FROZEN, Code.BUDGET_EXHAUSTED,
     Code.DOMAIN_BUSY, Code.AWAITING_REBOOT, Code.RUNNING, Code.HELD_BY_CONTROLLER, Code.REPLICA_NOT_READY,
+    Code.PREDECESSOR,
 })  # fmt: skip
 _OF_A_DOWN_NODE: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 

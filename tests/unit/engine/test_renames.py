@@ -59,6 +59,8 @@ def test_an_uninstall_waits_for_a_running_stage_and_takes_another_node_meanwhile
     world.delete_cr("old")
     world.run()
     assert (set(world.ran("uninstall")), world.plan("old").outcomes["a"].reason.code) == ({"b"}, "Predecessor")
+    assert f"NodeWright {new}" in world.condition("DeletionBlocked", "old")["message"]
+    assert world.condition("Stalled", "old") is None
     world.release()
     assert (list(world.crs), world.cordoned()) == ([new], [])
 
