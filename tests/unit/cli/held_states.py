@@ -113,7 +113,7 @@ def an_earlier_nodewright_is_being_deleted() -> Shown:
     world = Shown("n1")
     world.cr("early", packages=LEAVES, priority=1)
     world.run()
-    world.cr(packages=KERNEL, priority=2)
+    world.cr(packages={"kernel": package("2.0.0")}, priority=2)  # an identical package would not be uninstalled
     world.outcomes["n1:kernel-1.0.0:uninstall"] = "hang"
     world.delete_cr("early")
     world.settle()
