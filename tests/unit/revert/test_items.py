@@ -28,7 +28,9 @@ FILES = {
     "/usr/bin/systemd-tmpfiles": "",
 }
 MODPROBE = "case $1 in --) mkdir /sys/module/$2; : >/sys/module/$2/initstate ;; --remove) rm -r /sys/module/$3; esac"
-GRUBBY = """case $1 in --info*) echo "args=\\"ro $(cat /etc/entry)\\"" ;; *) echo "${3#--args=}" >/etc/entry; esac"""
+GRUBBY = (
+    """case $1 in --info*) echo "args=\\"ro $(cat /etc/entry)\\"" ;; --update*) echo "${3#--args=}" >/etc/entry; esac"""
+)
 
 
 def state(host):
