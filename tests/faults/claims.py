@@ -207,8 +207,21 @@ class StateGoesForward:
         generation = cr.metadata.generation if cr is not None else 0
         for key in before.keys() | after.keys():
             wrong = self._step(before.get(key), after.get(key), after, generation)
-            if wrong:
+            if wrong and (key in after or not self._is_handed_over(before[key]["name"], new, cluster)):
                 self.broken.append(f"{_at(moment)}: {key} {wrong}: {short(before.get(key))} -> {short(after.get(key))}")
+
+    def _is_handed_over(self, name: str, node, cluster: ClusterState) -> bool:
+        """CHG-12: a deletion forgets a package that a live NodeWright declares identically for the node."""
+
+        def declared(cr):
+            package = spec(cr)["packages"].get(name, {})
+            return [package.get(each) for each in ("version", "image", "containerSHA", "configMap", "host", "env")]
+
+        own = cluster.crs.get(self._cr)
+        if own is None or own.metadata.deletion_timestamp is None or name not in spec(own)["packages"]:
+            return False
+        live = (cr for cr in cluster.crs.values() if cr.metadata.deletion_timestamp is None)
+        return any(selects(spec(cr), node) and declared(cr) == declared(own) for cr in live)
 
     def _follow_late_reboots(self, moment: Moment, cluster: ClusterState) -> None:
         if moment.kind == "Job" and moment.new is not None and boot_id_on(moment.new):
