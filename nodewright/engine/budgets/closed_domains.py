@@ -16,11 +16,16 @@ def with_closed_domains(
     decided: Decided, ledger: Ledger, facts: Mapping[str, NodeFacts], review: Review | None
 ) -> Decided:
     """Return the decisions, in which the claims of such nodes keep no domain open."""
-    if review is None or review.record.halted or not review.is_stored:
+    if review is None:
         return decided
     changed = {}
     for name in sorted(ledger.claimed & facts.keys()):
         decision, node = decided.decisions[name], facts[name]
+        resumed = (decision.pick or node.pick) if decision.role is Role.ACTIVE and node.startable else None
+        if resumed is not None and resumed.claim is not None and resumed.claim.alone:  # new work opens it again
+            changed[name] = replace(decision, pick=replace(resumed, claim=replace(resumed.claim, alone=False)))
+        if review.record.halted or not review.is_stored:
+            continue
         pick = decision.pick if decision.role is Role.DEFINITE and (node.failed or node.verdict.is_failure) else None
         if pick is not None and pick.claim is not None and not pick.claim.alone and _is_last(ledger, facts, name):
             changed[name] = replace(decision, pick=replace(pick, claim=replace(pick.claim, alone=True)))
