@@ -13,7 +13,7 @@ DEFAULT = "__default__"
 
 
 def batches_fit(it: Planned) -> Iterator[str]:
-    """ROL-7, ROL-8, ROL-10a: no node starts or resumes in a batch that is full."""
+    """ROL-7, ROL-8, ROL-10a: no node starts or resumes in a batch that is full, but for the new nodes of DRN-1."""
     picks = it.stored | {name: msgspec.to_builtins(each) for name, each in it.snapshot.busy.items()} | it.written
     under_way = [
         name
@@ -22,7 +22,9 @@ def batches_fit(it: Planned) -> Iterator[str]:
     ]
     for compartment in {it.written[name]["compartment"] for name in _starting(it) + _resuming(it)}:
         working = [name for name in under_way if picks[name]["compartment"] == compartment]
-        if len(working) > (size := _size(it, compartment)):
+        new = {name for name in working if picks[name].get("new")}
+        shared = min(len(new), len((set(working) - new) & it.plan.drains))
+        if len(working) - shared > (size := _size(it, compartment)):
             yield f"batch-size: {compartment} of {it.cr} admits {size} nodes, and {working} are in progress"
 
 
