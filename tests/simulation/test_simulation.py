@@ -118,6 +118,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "24139",
         "24233",
         "31117",
+        "edits/31003",
         "--tell",
     )
 

@@ -61,6 +61,7 @@ class OutcomeCache:
         self._decisions = Decisions()
         self._gates: Mapping[str, Gate] = {}
         self._shared: object = None
+        self._now = 0.0
         self._unwritable: AbstractSet[str] = frozenset()
 
     def expire(
@@ -76,12 +77,14 @@ class OutcomeCache:
     ) -> list[str]:
         """Return the sorted names of the nodes whose outcome may be out of date.
 
-        Every outcome expires when `shared` changes. A node's outcome also expires when the node is added to or removed
-        from `unwritable`. The outcome of a node in `refused` expires every time, since it quotes the API server's last
-        response.
+        Every outcome expires when `shared` changes or the clock goes back. A node's outcome also expires when the node
+        is added to or removed from `unwritable`. The outcome of a node in `refused` expires every time, since it quotes
+        the API server's last response.
         """
         names = facts.keys() & self.renewed if facts is self._facts else facts
-        if shared != self._shared:
+        if now < self._now:
+            self.planned = {name: each for name, each in self.planned.items() if name in unwritable}
+        if shared != self._shared or now < self._now:
             names = facts
             self._lasting.clear()
         expired = {name for name in names if self._lasting.get(name) is not facts[name]}
@@ -97,7 +100,7 @@ class OutcomeCache:
         for name in expired:
             self.reset(name)
         self._facts, self._decisions, self._gates, self._shared = facts, decisions, gates, shared
-        self._unwritable, self.renewed = unwritable, expired
+        self._unwritable, self.renewed, self._now = unwritable, expired, now
         return sorted(expired)
 
     def put(self, facts: NodeFacts, decision: Decision, outcome: NodeOutcome, *, lasts: bool) -> None:

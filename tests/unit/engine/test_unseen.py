@@ -362,3 +362,13 @@ def test_no_configmap_is_made_before_a_node_may_be_worked_on() -> None:
     world.order(pause=None)
     world.run()
     assert world.status("n1") == "complete"
+
+
+def test_a_verdict_from_a_clock_that_was_ahead_ends_when_the_clock_is_corrected() -> None:
+    """LIF-1, JOB-15b."""
+    world = unacknowledged()
+    world.settle()
+    for step, code in ((3600, Code.UNRESPONSIVE), (-3600, Code.RUNNING), (3600, Code.UNRESPONSIVE)):
+        world.now += step
+        world.settle()
+        assert held(world, "n1").code is code
