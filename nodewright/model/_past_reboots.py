@@ -1,4 +1,4 @@
-"""The reboots of NodeWrights that have left a node. They outlast `history_<cr>`, and decide nothing (RBK-2)."""
+"""The changes that outlast `history_<cr>`: reboots (RBK-2), and the last change of a node that is down (UNA-10)."""
 
 from typing import Final
 
@@ -24,12 +24,22 @@ def past_reboots(node: Node) -> list[tuple[str, NodeChange]]:
         return []
 
 
+def all_changes(node: Node) -> list[tuple[str, NodeChange]]:
+    """Return the changes of past and present NodeWrights. Those of one name are in time order."""
+    prefix = keys.HISTORY_PREFIX
+    names = sorted(key.removeprefix(prefix) for key in node.metadata.annotations if key.startswith(prefix))
+    return [*past_reboots(node), *((cr, each) for cr in names for each in changes_of(cr, node))]
+
+
 def kept_reboots(cr: str, node: Node) -> dict[str, str | None]:
-    """Return the annotation that goes with the removal of `history_<cr>`, or {} if that has no reboot."""
+    """Return the annotation that goes with the removal of `history_<cr>`, or {} if nothing of it is kept."""
+    changes = changes_of(cr, node)
+    is_down = any(each.type == "Ready" and each.status != "True" for each in node.status.conditions)
+    suspect = next((each for each in reversed(changes) if each.ran), None) if is_down else None
     added = [
         (cr, replace(each, outcome=each.outcome or "Cancelled", failures=each.failures[-1:], boot_id="", taints=None))
-        for each in changes_of(cr, node)
-        if each.rebooted or (each.ran and each.cordoned and _may_have_rebooted(each, node))
+        for each in changes
+        if each.rebooted or each is suspect or (each.ran and each.cordoned and _may_have_rebooted(each, node))
     ]
     if not added:
         return {}

@@ -44,6 +44,8 @@ class NodeChange(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"
     cause: str = ""
     """The packages that had work, with the items that differed. It may hold text from the node."""
     requested_by: str = ""
+    effect: str = ""
+    """The fingerprint, images and `env`. They identify the change after its revision has been deleted (UNA-10)."""
 
 
 _decoder = msgspec.json.Decoder(tuple[NodeChange, ...])

@@ -11,13 +11,14 @@ from nodewright.engine.health._controls import is_turnover, unchanged_and_down, 
 from nodewright.engine.node._readiness import down_since, was_cordoned_first
 from nodewright.engine.node.facts import NodeFacts
 from nodewright.engine.node.progress import seconds
-from nodewright.engine.writes.context import Context
+from nodewright.engine.writes.context import Context, _effect_of
 from nodewright.model._down import WATCH_SECONDS, DownNode, Downs
+from nodewright.model._past_reboots import all_changes
 from nodewright.model._routine import has_rounds
 from nodewright.model.health import NodeHealth, health_of
 from nodewright.model.health_record import HealthRecord
 from nodewright.model.neighbours import is_reclaimed
-from nodewright.model.node_history import changes_of
+from nodewright.model.node_history import NodeChange, changes_of
 from nodewright.model.revisions import Outcome, Packages, packages_of
 from nodewright.model.rollback_target import what_runs
 
@@ -75,8 +76,10 @@ def too_many_down(
     nodes, digests = {name: what for name, what, _ in incidents}, _digests(context)
     earliest = incidents[-1][2] - _DAY if has_rounds(context.scope.spec) else 0.0  # earlier rounds prove nothing
     changed = len(incidents)
+    # The nodes that survived another NodeWright excuse none that this one has taken down.
+    inherits = all(name in facts and _own_change(context, facts[name]) is None for name in nodes)
     for name, node in facts.items():
-        changed += name not in nodes and _finished_at(context, node, digests) > earliest
+        changed += name not in nodes and _finished_at(context, node, digests, inherits=inherits) > earliest
         if changed >= len(incidents) * _ONE_IN:
             return None
     since = incidents[max(1, changed // _ONE_IN)][2]
@@ -143,18 +146,20 @@ def _is_unplanned(node: NodeFacts, record: HealthRecord | None) -> bool:
 
 
 def _followed_change(context: Context, node: NodeFacts, digests: Collection[str]) -> bool:
-    finished = _finished_at(context, node, digests)
+    finished = _finished_at(context, node, digests, inherits=True)
     return finished > 0 and abs(down_since(node.node) - finished) <= WATCH_SECONDS
 
 
-def _finished_at(context: Context, node: NodeFacts, digests: Collection[str]) -> float:
-    """Return when the node finished the current change, or 0."""
+def _finished_at(context: Context, node: NodeFacts, digests: Collection[str], *, inherits: bool) -> float:
+    """Return when the node finished the current change, or 0. With `inherits`, another NodeWright may have made it."""
     if node.health is not None and node.health.unchanged:
         return 0.0
-    change = next((each for each in reversed(changes_of(context.cr.name, node.node)) if each.ran), None)
+    change = _own_change(context, node)
     # A rollback to a revision that never completed still rolls it out, so the nodes that had it count.
     is_undo = context.scope.rolls_back and not (context.scope.rollback and context.scope.rollback.request.resumes)
-    if change is None or (is_undo and not change.rollback):
+    if change is None:
+        return _finished_elsewhere_at(node, digests) if inherits and not is_undo else 0.0
+    if is_undo and not change.rollback:
         return 0.0
     awaits_rerun = change.outcome == Outcome.COMPLETE and change.digest in digests and down_since(node.node)
     if not ((node.at_rest or node).complete or awaits_rerun):
@@ -163,18 +168,33 @@ def _finished_at(context: Context, node: NodeFacts, digests: Collection[str]) ->
     return seconds(change.ended) if change.digest in digests or context.old_configs else 0.0
 
 
+def _own_change(context: Context, node: NodeFacts) -> NodeChange | None:
+    return next((each for each in reversed(changes_of(context.cr.name, node.node)) if each.ran), None)
+
+
+def _finished_elsewhere_at(node: NodeFacts, digests: Collection[str]) -> float:
+    """Return when the node got the same packages from another NodeWright, as before a rename or a forced sync, or 0."""
+    latest = {cr: each for cr, each in all_changes(node.node) if each.ran}
+    same = (each for each in latest.values() if each.digest in digests or each.effect in digests)
+    return max((seconds(each.ended) for each in same if each.outcome == Outcome.COMPLETE), default=0.0)
+
+
 def _has_packages(context: Context, state: NodeHealth) -> bool:
     return state.revision == context.revision and state.content in ("", context.content)
 
 
 def _digests(context: Context) -> set[str]:
-    """Return the revisions whose work is all in the current one. Another timeout or a further package is no fix."""
+    """Return the current effect, and the revisions whose work is all in the current one.
+
+    Another timeout or a further package is no fix.
+    """
     stored = {each.digest: each for each in context.snapshot.revisions or () if not each.problem}
     own = context.scope.digest
     if not stored.keys() - {own}:
-        return {own}
+        return {own, _effect_of(context)}
     effect = _effect(stored[own].packages() if own in stored else packages_of(context.scope.spec))
-    return {own, *(digest for digest, each in stored.items() if _effect(each.packages()).items() <= effect.items())}
+    included = (digest for digest, each in stored.items() if _effect(each.packages()).items() <= effect.items())
+    return {own, _effect_of(context), *included}
 
 
 def _effect(packages: Packages) -> dict[str, object]:

@@ -70,6 +70,11 @@ class Context:
         )
 
 
+def _effect_of(context: Context) -> str:
+    """Return `NodeChange.effect` for a change that begins now."""
+    return context.revision + (context.content or content_of(context.scope.spec))
+
+
 def _applied_config(scope: Scope, snapshot: Snapshot, package: str) -> Mapping[str, str]:
     version = scope.spec.packages[package].version
     current = snapshot.objects.configmap(keys.package_configmap_name(cr=scope.name, package=package, version=version))

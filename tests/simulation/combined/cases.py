@@ -238,6 +238,8 @@ _UPDATES = with_updates(_EARLIER["driver"])
 _LOCK_UPS, _CRASHES = _at("complete", "changed-nodes-lock-up"), _at("complete", "changed-nodes-crash")
 CASES |= {
     "lock-ups": _case(_gpu(1), _LOCK_UPS),
+    "lock-ups-and-a-forced-sync": _case(_gpu(1), _LOCK_UPS, _at("", "forced-sync", 600)),
+    "lock-ups-and-a-rename": _case(_gpu(1), _LOCK_UPS, _at("", "rename", 600)),
     "lock-ups-that-end": _case(_gpu(1), _LOCK_UPS | {"seconds": 400}, self_healing=True),
     "lock-ups-of-a-finished-fleet": _case(_gpu(4), _LOCK_UPS | {"seconds": 400}, self_healing=True),
     "lock-ups-and-a-rollback": _case(_gpu(1, health=_SOAKS), _LOCK_UPS, _at("", "rollback", 600), installed=_FIRST),

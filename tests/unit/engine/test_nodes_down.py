@@ -43,6 +43,13 @@ class Paced(Guarded):
             self.taint(name)
         self.run()
 
+    def finish_reboots(self, boot):
+        self.wait(10)
+        self.back(self.cordoned(), boot)
+        self.wait(10)
+        assert self.cordoned() == []
+        return self
+
     def cordon(self, names):
         for name in names:
             node = self.nodes[name]
@@ -277,3 +284,86 @@ def test_an_edit_that_changes_nothing_on_a_host_is_no_fix(edit, stalled):
     world.plain(pkg=edit)
     world.wait(400)
     assert world.says("Stalled") == stalled
+
+
+def replace_nodewright(world, how, version="1.0.0", **fields):
+    """Do what a GitOps tool does for a forced sync or a rename, and return the new name."""
+    name = CR_NAME if how == "recreated" else "early"
+    if how != "copied":
+        world.delete_cr(CR_NAME)
+        world.wait(10)
+        assert not world.crs
+    world.cr(name, packages={"driver": package(version, **fields)}, interruptionBudget={"count": 30}, **world.more)
+    return name
+
+
+each_replacement = pytest.mark.parametrize("how", ["recreated", "renamed", "copied"])
+
+
+@both
+@each_replacement
+def test_a_new_nodewright_with_the_same_packages_waits_for_the_same_nodes(health, how):
+    """UNA-10, OTH-4."""
+    world = Paced(health=health)
+    world.stop("ab")
+    name = replace_nodewright(world, how)
+    assert not world.go()
+    world.wait(300)
+    assert world.condition("Stalled", name)["reason"] == DOWN
+    world.back("ab")
+    assert world.go()
+
+
+@both
+def test_a_forced_sync_does_not_make_a_dead_fleet_ready(health):
+    """UNA-10, OTH-4."""
+    world = Paced(health=health)
+    world.go()
+    world.stop("abyz")
+    world.wait(300)
+    replace_nodewright(world, "recreated")
+    world.wait(10)
+    assert (world.says("Ready"), world.says("Stalled")) == (None, DOWN)
+
+
+@each_replacement
+@pytest.mark.parametrize(
+    ("edit", "starts"),
+    [({"version": "2.0.0"}, True), ({"image": "registry.example/fixed"}, True), ({"stageTimeout": "2h"}, False)],
+)
+def test_a_new_nodewright_goes_ahead_only_with_an_edit_that_reaches_the_hosts(how, edit, starts):
+    """UNA-10."""
+    world = Paced()
+    world.stop("ab")
+    replace_nodewright(world, how, **edit)
+    assert world.go() is starts
+
+
+@each_replacement
+def test_a_new_nodewright_may_return_to_the_packages_before_the_harmful_ones(how):
+    """UNA-10: both changes ended within the hour."""
+    world = Paced(**REBOOTS).finish_reboots("second")
+    world.edit("2.0.0", **REBOOTS)
+    world.finish_reboots("third").stop("ab")
+    replace_nodewright(world, how, **REBOOTS)
+    assert world.go()
+
+
+@each_replacement
+@pytest.mark.parametrize(("changed", "starts"), [(19, False), (20, True)])
+def test_a_new_nodewright_counts_the_survivors_too(how, changed, starts):
+    """UNA-10."""
+    world = Paced(changed, **REBOOTS).finish_reboots("second")
+    world.stop("ab")
+    replace_nodewright(world, how, **REBOOTS)
+    assert world.go() is starts
+
+
+def test_the_survivors_of_an_earlier_nodewright_excuse_no_node_that_this_one_takes_down():
+    """UNA-10: as when `reboot` runs again, after an update that breaks the boot."""
+    world = Paced(20, **REBOOTS).finish_reboots("second")
+    for name in string.ascii_lowercase[2:20]:
+        world.ignore(name)
+    replace_nodewright(world, "renamed", **REBOOTS)
+    world.finish_reboots("third").stop("ab")
+    assert not world.go()

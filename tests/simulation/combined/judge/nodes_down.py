@@ -18,6 +18,8 @@ class NodesDown(Check):
         """When each node began and finished its last change."""
         self._lost_power: dict[Host, float] = {}
         """When each node last did so while it served."""
+        self._stopped_for: dict[Host, tuple[Rollout, Spec, float]] = {}
+        """The NodeWright that each node has stopped, its packages, and when the node went down."""
 
     def completed(self, rollout: Rollout, host: Host, change: Change) -> Problems:
         self._finished[rollout].pop(host, None)
@@ -42,7 +44,26 @@ class NodesDown(Check):
             since = host.ailments.get("ready") or self._crashed_at(rollout, host, finished)
             if finished < since < finished + WATCHED and self.record.known(since, **when):
                 hosts.append(host)
+        hosts += self._inherited(rollout, **when)
         return names(hosts) if len(hosts) > 1 else ""
+
+    def published(self, rollout: Rollout) -> Problems:
+        if REASON in {each["reason"] for each in rollout.conditions.values()} and self._casualties(rollout):
+            down = (host for host in self._finished[rollout] if host.ailments.get("ready"))
+            self._stopped_for |= {host: (rollout, rollout.spec["packages"], host.ailments["ready"]) for host in down}
+        return ()
+
+    def _inherited(self, rollout: Rollout, **when: float) -> list[Host]:
+        """The nodes that have stopped another NodeWright with the same packages, and are still down."""
+        if rollout.deleting or not self.record.known(rollout.created_at, **when):
+            return []
+        return [
+            host
+            for host, (other, packages, since) in self._stopped_for.items()
+            if other is not rollout and packages == rollout.spec["packages"] and host.ailments.get("ready") == since
+            if host.gone_at is None and rollout.selects(host) and not host.ignored
+            if not host.causes("notice", "cordon", "hold", since=other.created_at)
+        ]
 
     def _crashed_at(self, rollout: Rollout, host: Host, finished: float) -> float:
         """When the node returned from a reboot that nobody ordered, and that no unchanged node shared."""
@@ -75,10 +96,14 @@ class NodesDown(Check):
 
     def explained(self, rollout: Rollout, explanation: Spec) -> Problems:
         reasons = {each["reason"] for each in (*explanation["nodes"], *rollout.conditions.values())}
+        packages = rollout.spec["packages"]
+        alike = {
+            host for other, hosts in self._finished.items() if other.spec["packages"] == packages for host in hosts
+        }
         suspects = [
             each
             for each in self.record.hosts.values()
-            if any(cr == rollout.name for cr, _ in each.installed) or each in self._finished[rollout]
+            if any(cr == rollout.name for cr, _ in each.installed) or each in alike
             if not each.ready or (rollout.health and each in self._lost_power)
         ]
         if REASON in reasons and len(suspects) < 2:
