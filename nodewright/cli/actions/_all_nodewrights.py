@@ -1,5 +1,6 @@
 """`pause --all` and `resume --all` (CLI-25)."""
 
+from nodewright.api import keys
 from nodewright.cli.actions.lifecycle import reject_if_mirrored
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster._pauses import is_paused, is_paused_with_all, pausing, resuming
@@ -30,7 +31,7 @@ async def pause(session: Session, *, yes: bool) -> int:
 
 
 async def resume(session: Session) -> int:
-    """End the pauses of `pause --all`, and name the NodeWrights that stay paused or halted."""
+    """End the pauses of `pause --all`, and name the NodeWrights that still cannot continue."""
     crs = await session.nodewrights()
     code = await changes.carry_out(session, [resuming(cr) for cr in crs], question=None, yes=True)
     if not any(is_paused_with_all(cr.metadata) for cr in crs):
@@ -41,4 +42,8 @@ async def resume(session: Session) -> int:
             session.printer.note(f"{name} was paused separately; to resume it: kubectl nodewright resume {name}")
         elif View.of(cr).message("RolloutStopped") is not None:
             session.printer.note(f"{name} stays halted; see: kubectl nodewright explain {name}")
+        elif View.of(cr).message("Stalled") is not None:
+            session.printer.note(f"{name} stays stalled; see: kubectl nodewright explain {name}")
+        if cr.metadata.annotations.get(keys.DISABLE) == "true":
+            session.printer.note(f"{name} stays disabled; to enable it: kubectl nodewright enable {name}")
     return code

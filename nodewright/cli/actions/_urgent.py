@@ -5,6 +5,7 @@ import time
 from nodewright.api import keys
 from nodewright.cli.cluster import changes
 from nodewright.cli.cluster._order import unfinished_ahead
+from nodewright.cli.cluster._pauses import holds
 from nodewright.cli.cluster.found import known
 from nodewright.cli.cluster.session import Session
 from nodewright.model.times import rfc3339
@@ -14,9 +15,8 @@ from nodewright.words import shortened
 async def start(session: Session, name: str, seconds: float) -> int:
     """Set the annotation, and warn about what it does not lift."""
     cr, until = known(await session.nodewright(name)), rfc3339(time.time() + seconds)
-    for key, state, verb in ((keys.PAUSE, "paused", "resume"), (keys.DISABLE, "disabled", "enable")):
-        if cr.object.metadata.annotations.get(key) == "true":
-            session.printer.note(f"Warning: {name} is {state}; run: kubectl nodewright {verb} {name}")
+    for hold in holds(cr.object.metadata):
+        session.printer.note(f"Warning: {hold}")
     nodes = list(filter(cr.selects, await session.nodes()))
     for other, held in unfinished_ahead((cr.spec.priority, name), await session.nodewrights(), nodes):
         session.printer.note(

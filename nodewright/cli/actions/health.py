@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.cli.cluster import changes
+from nodewright.cli.cluster._pauses import holds
 from nodewright.cli.cluster.found import chosen, known
 from nodewright.cli.cluster.revisions import author
 from nodewright.cli.cluster.session import Session
@@ -29,6 +30,8 @@ async def approve(session: Session, name: str, *, yes: bool) -> int:
     record, _ = await _record(session, name)
     if record is None or not record.approval:
         raise CommandFailed(f'NodeWright "{name}" is not waiting for approval; see: kubectl nodewright explain {name}')
+    for hold in holds(cr.metadata):
+        session.printer.note(f"Warning: {hold}")
     what = f"batch {record.approval} (fingerprint {record.revision})"
     values = {keys.APPROVED: record.request, keys.APPROVED_BY: (await author(session, record.request)).dump()}
     change = changes.of_annotations(cr, values, "approved", f"the rollout continues after {what}")

@@ -22,6 +22,7 @@ from nodewright.api.selectors import LabelSelector
 from nodewright.cli.actions._reboot_now import FIRST, FIRST_NAME, closures, is_only_waiting, urgent_seconds
 from nodewright.cli.actions.reboot_manifest import LABEL, LAST, NAME, by_labels, by_names, manifest
 from nodewright.cli.cluster._order import ahead_of, unfinished_ahead
+from nodewright.cli.cluster._pauses import holds
 from nodewright.cli.cluster.changes import SHOWN, ask, of_annotation
 from nodewright.cli.cluster.found import chosen, is_ignored, known
 from nodewright.cli.cluster.revisions import author
@@ -153,7 +154,8 @@ def _in_progress(session: Session, running: Sequence[NodeWrightObject], request:
             return cr.object
         shared = [each.name for each in request.nodes if cr.selects(each)]
         if shared and not (request.urgent and is_only_waiting(cr.object)):
-            raise CommandFailed(f'NodeWright "{cr.name}" is still rebooting {shortened(shared, 3)}; wait, or {cancel}')
+            way = next(iter(holds(cr.object.metadata)), "wait")
+            raise CommandFailed(f'NodeWright "{cr.name}" is still rebooting {shortened(shared, 3)}; {way}, or {cancel}')
     return None
 
 
@@ -162,6 +164,8 @@ async def _join(
 ) -> None:
     """Show what holds an unfinished reboot. With `--now`, let its remaining nodes go ahead."""
     name = cr.metadata.name
+    for hold in holds(cr.metadata):
+        session.printer.note(f"Warning: {hold}")
     if not request.urgent:
         left = max(0, (parse_instant(cr.metadata.annotations.get(keys.URGENT_UNTIL, "")) or 0) - time.time())
         await _show(session, replace(request, name=name, priority=known(cr).spec.priority, urgent=left), crs)

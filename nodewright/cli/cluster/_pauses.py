@@ -26,6 +26,15 @@ def is_paused_with_all(meta: ObjectMeta) -> bool:
     return is_paused(meta) and MARK in meta.annotations and manager in ("", FIELD_MANAGER)
 
 
+def holds(meta: ObjectMeta) -> list[str]:
+    """Return a message with the command to run if the NodeWright is paused, and one if it is disabled."""
+    return [
+        f"{meta.name} is {state}; run: kubectl nodewright {verb} {meta.name}"
+        for key, state, verb in ((keys.PAUSE, "paused", "resume"), (keys.DISABLE, "disabled", "enable"))
+        if meta.annotations.get(key) == "true"
+    ]
+
+
 def pausing(cr: NodeWrightObject) -> changes.Change:
     """Return the change that pauses the NodeWright, unless it is paused."""
     effect = "no new work starts, and running stages are suspended"
