@@ -14,11 +14,10 @@ from nodewright.cli.cluster.revisions import shown_in_effect
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.explain.at_work import leaderless
 from nodewright.cli.explain.explain import NO_OPERATOR, Explanation
-from nodewright.cli.explain.policies import read_policies
+from nodewright.cli.explain.policies import StoredPolicy, read_policies
 from nodewright.cli.explain.status import _explained
 from nodewright.cli.flags import Output
 from nodewright.cli.progress.watch import STALLED, View
-from nodewright.model.maintenance import Maintenance
 from nodewright.model.objects import Node
 from nodewright.model.reason import Code
 
@@ -26,7 +25,7 @@ from nodewright.model.reason import Code
 async def show(session: Session) -> int:
     """Print the overview, and return 3 if anything needs the user."""
     crs = sorted(map(known, await session.nodewrights()), key=lambda each: (each.spec.priority, each.name))
-    nodes, policies = await session.nodes() if crs else [], [each.policy for each in await read_policies(session)]
+    nodes, policies = await session.nodes() if crs else [], await read_policies(session)
     items, due = list[Item](), ("", list[str]())
     for cr in crs:
         view = View.of(cr.object)
@@ -49,9 +48,9 @@ async def show(session: Session) -> int:
 
 
 def _items(
-    cr: Known, view: View, found: Explanation | None, nodes: Sequence[Node], policies: Sequence[Maintenance]
+    cr: Known, view: View, found: Explanation | None, nodes: Sequence[Node], policies: Sequence[StoredPolicy]
 ) -> Iterator[Item]:
-    now, demanded, pause = time.time(), rollouts.demands(cr, view, found), rollouts.pause_of(cr)
+    now, demanded, pause = time.time(), rollouts.demands(cr, view, found, nodes), rollouts.pause_of(cr)
     yield from demanded
     if found is not None:
         yield from rollouts.node_items(cr, found, demanded, now)
@@ -60,9 +59,12 @@ def _items(
     elif not any(map(cr.selects, nodes)):
         yield Item(Group.NEXT, cr.name, "NoNodes", "waiting for a node that matches its nodeSelectors")
     elif not cr.object.metadata.deletion_timestamp and any(each.drift_detection for each in cr.spec.packages.values()):
-        selected = (OnNode(node, cr.name, cr.spec) for node in nodes if cr.selects(node) and not is_ignored(node))
-        complete = [on for on in selected if on.status == Status.COMPLETE]
+        selected = (OnNode(node, cr.name, cr.spec) for node in nodes if cr.selects(node))
+        finished = [on for on in selected if on.status == Status.COMPLETE]
+        complete = [on for on in finished if not is_ignored(on.node)]
+        yield from inspections.left_out(cr, [on for on in finished if is_ignored(on.node)], now)
         yield from inspections.problems(cr, complete, now)
         if view.message("RolloutStopped") is None and all(each.reason != Code.NODES_DOWN for each in demanded):
-            for each in inspections.repairs(cr, complete, policies, now):
+            used_up = [policy for policy, status in policies if status is not None and status.room == 0]
+            for each in inspections.repairs(cr, complete, [it.policy for it in policies], now, used_up):
                 yield replace(each, message=f"{each.message}; this may wait for your action") if demanded else each

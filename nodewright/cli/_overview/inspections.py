@@ -11,6 +11,7 @@ from nodewright.cli.cluster.found import Known, OnNode
 from nodewright.cli.cluster.in_force import Gap
 from nodewright.engine.constraints.windows import urgent_until
 from nodewright.model.maintenance import Maintenance
+from nodewright.model.reason import Code
 from nodewright.model.snapshot import CR
 from nodewright.words import shortened
 
@@ -39,7 +40,20 @@ def problems(cr: Known, complete: Sequence[OnNode], now: float) -> Iterator[Item
         yield Item(Group.NEEDS_YOU, cr.name, gap.value, message, sorted(nodes), f"{command} --outdated -o wide")
 
 
-def repairs(cr: Known, complete: Sequence[OnNode], policies: Sequence[Maintenance], now: float) -> Iterator[Item]:
+def left_out(cr: Known, ignored: Sequence[OnNode], now: float) -> Iterator[Item]:
+    """Yield an item for the ignored nodes that are complete, but that `inventory --outdated` lists."""
+    if nodes := [on.node.name for on in ignored if any(gap_at(on, *each, now) for each in cr.spec.packages.items())]:
+        command = f"{PLUGIN} node unignore {nodes[0]}"
+        yield Item(Group.PAUSED, cr.name, Code.IGNORED.value, shortened(nodes, 2), nodes, command)
+
+
+def repairs(
+    cr: Known,
+    complete: Sequence[OnNode],
+    policies: Sequence[Maintenance],
+    now: float,
+    used_up: Sequence[Maintenance] = (),
+) -> Iterator[Item]:
     """Yield the repairs that are due, by their interrupt and the time at which their policies open."""
     policies = () if urgent_until(CR(cr.object.metadata, cr.spec), now) else policies
 
@@ -58,5 +72,8 @@ def repairs(cr: Known, complete: Sequence[OnNode], policies: Sequence[Maintenanc
     for (interrupt, at), nodes in found.items():
         items = shortened(sorted({item for each in nodes.values() for item in each}), 2)
         when = {None: "; no opening is scheduled", now: ", as budgets and other NodeWrights allow"}.get(at, "")
+        labels = [on.node.metadata.labels for on in complete if on.node.name in nodes]
+        if interrupt and not when and (full := [each.name for each in used_up if any(map(each.selects, labels))]):
+            when = f"; the budget of MaintenancePolicy {full[0]} is used up now"
         message = f"{f'{interrupt} for' if interrupt else 'repair of'} {items}{when}"
         yield Item(Group.NEXT, cr.name, "RepairDue", message, list(nodes), at=None if at == now else at)

@@ -7,13 +7,17 @@ from nodewright.api import keys
 from nodewright.api.status import Status
 from nodewright.cli._overview.item import PLUGIN, Group, Item
 from nodewright.cli.cluster._pauses import is_paused_with_all
-from nodewright.cli.cluster.found import Known
+from nodewright.cli.cluster.found import Known, OnNode, is_ignored
 from nodewright.cli.cluster.in_force import wanted_version
 from nodewright.cli.cluster.view import seconds_of
 from nodewright.cli.explain.explain import DUE, LEAVING, Explanation, grouped
 from nodewright.cli.explain.held import Held
 from nodewright.cli.progress.watch import View
 from nodewright.model.authors import field_manager
+from nodewright.model.health import Phase, health_of
+from nodewright.model.node_history import changes_of
+from nodewright.model.node_state import State
+from nodewright.model.objects import Node
 from nodewright.model.reason import Code
 from nodewright.words import counted, shortened
 
@@ -34,7 +38,7 @@ def pause_of(cr: Known) -> Item | None:
     return None
 
 
-def demands(cr: Known, view: View, found: Explanation | None) -> list[Item]:
+def demands(cr: Known, view: View, found: Explanation | None, nodes: Sequence[Node] = ()) -> list[Item]:
     """Return the stall and the approval that the whole rollout waits for."""
     held, items = found.held if found else (), []
     current = view.status.conditions if view.status.observed_generation == view.generation else ()
@@ -48,10 +52,13 @@ def demands(cr: Known, view: View, found: Explanation | None) -> list[Item]:
         items.append(Item(Group.NEEDS_YOU, cr.name, "Stalled", message, failed, explain))
     elif cr.object.metadata.deletion_timestamp and (pause := pause_of(cr)):
         items.append(Item(Group.NEEDS_YOU, cr.name, "DeletionBlocked", "its uninstall cannot run", (), pause.command))
+    elif found and pause_of(cr):
+        items += _failures(cr, nodes)
     if found and found.approval:
         waiting = [each.node for each in held if each.status in (Status.WAITING, Status.PAUSED)]
         message = f"{_work(cr)} has passed batch {found.approval}; {counted(len(waiting), 'node')} to go"
         since = min((each.since for each in held if each.code == Code.APPROVAL_REQUIRED and each.since), default=None)
+        since = since or seconds_of(max((it.ended for node in nodes for it in changes_of(cr.name, node)), default=""))
         approve = f"{PLUGIN} approve {cr.name}"
         items.append(Item(Group.NEEDS_YOU, cr.name, Code.APPROVAL_REQUIRED.value, message, waiting, approve, since))
     return items
@@ -81,6 +88,20 @@ def node_items(cr: Known, found: Explanation, demanded: Sequence[Item], now: flo
             text = f"{_work(cr)}{_when(code, text, until)}"
         since = min((each.since for each in members if each.since), default=None)
         yield Item(group, cr.name, code, text, nodes, command, since, until)
+
+
+def _failures(cr: Known, nodes: Sequence[Node]) -> Iterator[Item]:
+    """Yield an item for the failed nodes of a paused or disabled NodeWright, whose statuses hide the failure."""
+    if failed := [each for each in nodes if cr.selects(each) and not is_ignored(each) and _has_failed(cr, each)]:
+        names = [each.name for each in failed]
+        causes = (it.message for change in changes_of(cr.name, failed[0])[-1:] for it in change.failures[-1:])
+        message = f"{shortened(names, 2)}: {next(causes, 'a stage or a health check has failed')}"
+        yield Item(Group.NEEDS_YOU, cr.name, "Failed", message, names, f"{PLUGIN} history --node {names[0]} -o wide")
+
+
+def _has_failed(cr: Known, node: Node) -> bool:
+    health, entries = health_of(cr.name, node), OnNode(node, cr.name, cr.spec).entries
+    return (health is not None and health.phase is Phase.FAILED) or any(it.state is State.ERRORING for it in entries)
 
 
 def _group(held: Held, now: float, *, is_last: bool) -> Group:

@@ -146,3 +146,27 @@ def test_a_simulated_plan_skips_the_days_before_a_window_although_a_stage_hangs_
     outcome = play(requests[0], mock.Mock(looked=looked)).outcome
     counts = {each.name: each.counts for each in outcome.crs}
     assert (counts["gpu-driver"]["complete"], counts["tuning"]["in_progress"]) == (5, 1)
+
+
+@story(3)
+async def test_the_next_reboots_name_a_budget_that_a_dead_node_has_used_up(cluster):
+    """CLI-24"""
+    await cluster.running(FLEET, UPDATES)
+    cluster.publish_kernel()
+    await cluster.wait(10 * MINUTE)
+    assert "budget" not in (await plugin(cluster, "overview")).out
+    await cluster.nodes[0].stop()
+    await cluster.wait(10 * MINUTE)
+    assert "MaintenancePolicy fleet is used up" in (await plugin(cluster, "overview -o json")).out
+
+
+@story(3)
+async def test_an_ignored_node_that_lacks_an_update_is_in_the_overview(cluster):
+    """CLI-24"""
+    await cluster.running(UPDATES)
+    cluster.publish_kernel()
+    await cluster.wait(10 * MINUTE)
+    await plugin(cluster, "node ignore n000")
+    await cluster.until("Sun 01:00")
+    assert await cluster.outdated("security-updates") == cluster.nodes[:1]
+    assert await overview(cluster) == {"paused": {"security-updates": "Ignored"}}
