@@ -9,8 +9,7 @@ from nodewright.cli.cluster.found import chosen
 from nodewright.cli.cluster.revisions import revisions_of
 from nodewright.cli.cluster.session import Session
 from nodewright.cli.output.printer import Column, Table
-from nodewright.model._past_reboots import past_reboots
-from nodewright.model.node_history import NodeChange, changes_of
+from nodewright.model._past_reboots import all_changes
 from nodewright.model.objects import Node
 from nodewright.model.revisions import owned_by
 from nodewright.words import shortened
@@ -25,7 +24,7 @@ async def show(session: Session, wanted: str) -> int:
     """Print the changes of the nodes with this name or pattern, oldest first."""
     nodes, numbers = await _nodes(session, wanted), await _revision_numbers(session)
     table = Table((Column("NODE", wide=len(nodes) == 1), *_COLUMNS))
-    found = [(node.name, cr, change) for node in nodes for cr, change in _changes(node)]
+    found = [(node.name, cr, change) for node in nodes for cr, change in all_changes(node)]
     for node, cr, each in sorted(found, key=lambda it: it[2].started):
         item = {"nodewright": cr, **_item(node, numbers.get((cr, each.digest)), each)}
         cause = f"{each.cause or 'not recorded'}{each.requested_by and f'; requested by {each.requested_by}'}"
@@ -43,12 +42,6 @@ async def _nodes(session: Session, wanted: str) -> list[Node]:
     except Absent:
         named = []
     return named or chosen(await session.nodes(), [wanted])
-
-
-def _changes(node: Node) -> list[tuple[str, NodeChange]]:
-    prefix = keys.HISTORY_PREFIX
-    names = sorted(key.removeprefix(prefix) for key in node.metadata.annotations if key.startswith(prefix))
-    return [*past_reboots(node), *((cr, each) for cr in names for each in changes_of(cr, node))]
 
 
 async def _revision_numbers(session: Session) -> dict[tuple[str, str], int]:
