@@ -91,7 +91,8 @@ def _observed(change: NodeChange, facts: NodeFacts, status: Status, now: str, *,
         change = replace(change, boot_id=boot_id, rebooted=(*change.rebooted, now)[-KEPT:] if change.boot_id else ())
     if attempts := _failed_attempts(facts):
         change = replace(change, failed_attempts=change.failed_attempts + attempts)
-    if status is Status.ERRORING and facts.last_status != status:
+    is_known = change.outcome == "Failed" and facts.last_status in (Status.PAUSED, Status.DISABLED)
+    if status is Status.ERRORING and facts.last_status != status and not is_known:
         failure = NodeFailure(now, shorten(failure_of(facts) or "the drain or the node timed out", _LONGEST))
         change = replace(change, outcome="Failed", failures=(*change.failures, failure)[-KEPT:])
     if change.cordoned and not (change.uncordoned or (is_cordoned and facts.node.spec.unschedulable)):

@@ -106,3 +106,16 @@ def test_what_is_left_after_removing_a_failed_package_is_good(has_earlier):
     world.run()
     world.rollback()
     assert {each.split(":")[1] for each in world.stages()} == {"driver-2.0.0"}
+
+
+@pytest.mark.parametrize("switch", ["pause", "disable"])
+def test_a_failure_keeps_its_time_through_a_pause(switch):
+    """RBK-2, DAY-4."""
+    world = installed(names="a")
+    world.outcomes["a:driver-2.0.0:config"] = "fail"
+    world.plain("2.0.0")
+    (failure,) = world.changes("a")[-1].failures
+    for value in ("true", "false"):
+        world.order(**{switch: value})
+        world.wait(100)
+    assert (world.status("a"), world.changes("a")[-1].failures) == ("erroring", (failure,))
