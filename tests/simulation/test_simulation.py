@@ -106,6 +106,7 @@ def test_the_seeds_that_found_a_bug_stay_sound():
     """GUA-1 to GUA-7, INS-7, JOB-15b."""
     assert_sound(
         *(f"quiet/{seed}" for seed in (375, 7124, 7252, 7262, 7265, 7391, 7482)),
+        "144",
         "21051",
         "21057",
         "21141",

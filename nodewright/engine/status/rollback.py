@@ -4,8 +4,11 @@ from collections.abc import Iterator
 
 from nodewright.api.health import OnHalt
 from nodewright.api.status import Status
+from nodewright.engine.node.facts import NodeFacts
+from nodewright.engine.node.undoing import began_withdrawn
 from nodewright.engine.status.conditions import Wanted, condition_of
 from nodewright.engine.status.pass_result import PassResult
+from nodewright.model.node_history import changes_of
 from nodewright.model.rollback import Rollback
 from nodewright.words import shortened
 
@@ -36,10 +39,16 @@ def is_settled(result: PassResult) -> bool:
         return False
     nodes = result.facts.values() if statuses[Status.BLOCKED] else ()
     return all(
-        node.complete or node.ignored or (node.is_blocked and not node.unproven)
+        node.complete or node.ignored or (node.is_blocked and not node.unproven and not _keeps_withdrawn(result, node))
         for node in nodes
         if node.name not in result.tolerated
     )
+
+
+def _keeps_withdrawn(result: PassResult, node: NodeFacts) -> bool:
+    """Whether the node has run a withdrawn revision that it has yet to undo, and stays in the cluster."""
+    scope = result.scope
+    return scope.rolls_back and not node.has_notice and began_withdrawn(scope, changes_of(scope.name, node.node))
 
 
 def is_unannounced(result: PassResult) -> bool:

@@ -21,6 +21,7 @@ from nodewright.engine.status.conditions import (
 from nodewright.engine.status.failure_advice import failures_of
 from nodewright.engine.status.hold_conditions import stalled_by_hold
 from nodewright.engine.status.pass_result import PassResult
+from nodewright.engine.status.rollback import _keeps_withdrawn
 from nodewright.model.change import Verdict
 from nodewright.model.outcome import Mode
 from nodewright.model.reason import Code, Reason
@@ -77,8 +78,10 @@ def _stalls_when_idle(result: PassResult, malformed: list[str], stuck: Wanted | 
             text = f"the new configMap of package {name} waits for {nodes}, where no stage can run"
             yield _advising(Code.CONFIG_HELD, text)
     nodes_left = result.facts.items() if result.outcomes.statuses[Status.BLOCKED] else ()
-    if dead := [name for name, node in nodes_left if 0 < gives_up_at(node, result.scope.settings) <= result.now]:
-        yield _advising(Code.UNRESPONSIVE, f"the change cannot reach {first_names(dead, 'node')}: not Ready")
+    down = {name: at for name, node in nodes_left if (at := gives_up_at(node, result.scope.settings))}
+    if dead := [name for name, at in down.items() if at <= result.now or _keeps_withdrawn(result, result.facts[name])]:
+        work = "rollback" if result.scope.rolls_back else "change"
+        yield _advising(Code.UNRESPONSIVE, f"the {work} cannot reach {first_names(dead, 'node')}: not Ready")
 
 
 def _advising(code: Code, problem: str) -> Wanted:

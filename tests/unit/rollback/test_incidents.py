@@ -572,3 +572,29 @@ def test_a_rollback_gets_past_nodes_that_are_down_and_an_unrelated_edit_does_not
     else:
         world.plain("2.0.0", pkg={"interrupt": {"type": "noop"}, "stageTimeout": "2h"})
         assert world.says("Stalled") == "NodesDownAfterChange"
+
+
+@pytest.mark.parametrize("cause", ["down", "held"])
+@pytest.mark.parametrize("way_out", ["return", "ignore"])
+def test_a_rollback_has_not_ended_while_a_blocked_node_has_the_withdrawn_version(cause, way_out):
+    """RBK-6, UNA-9."""
+    world = installed()
+    world.maintain(otherControllers={"holds": [{"name": "repair", "label": "quarantine"}]})
+    world.plain("2.0.0")
+    if cause == "down":
+        world.boot("a", "old", ready="Unknown")
+        world.taint("a", ("node.kubernetes.io/unreachable", "NoSchedule"))
+    else:
+        world.label("a", quarantine="true")
+    world.rollback()
+    world.wait(10 if cause == "down" else 86400)
+    stall = "NodesUnresponsive" if cause == "down" else "HeldByController"
+    assert (world.ran("1.0.0:apply"), world.says("Stalled"), world.stored()[2].record.ended) == ("bc", stall, "")
+    if way_out == "ignore":
+        world.ignore("a")
+    else:
+        world.boot("a", "old")
+        world.taint("a")
+        world.label("a", quarantine=None)
+    world.wait(10)
+    assert world.says("Stalled") == "RolledBack"
