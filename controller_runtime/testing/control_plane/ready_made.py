@@ -93,22 +93,27 @@ def from_conda_forge(name: str, packages: Sequence[str], *, progress: IO[str] | 
     Return None without micromamba, or if the installation fails. ``progress`` (default: standard error) shows why.
     """
     prefix, out = build.cache_root() / name, progress or sys.stderr
-    if (prefix / ".ready").exists():
+    if _is_installed(prefix):
         return prefix / "bin"
     if (micromamba := shutil.which("micromamba")) is None:
         return None
     prefix.parent.mkdir(parents=True, exist_ok=True)
     with build.locked(prefix.with_name(f"{name}.lock"), out):
-        if not (prefix / ".ready").exists():
+        if not _is_installed(prefix):
             out.write(f"control plane: installing {' and '.join(packages)} from conda-forge, once for this machine\n")
             out.flush()
             shutil.rmtree(prefix, ignore_errors=True)
             channel = ["--override-channels", "-c", "conda-forge"]
-            if problem := _failure([micromamba, "create", "-q", "-y", "-p", str(prefix), *channel, *packages]):
-                out.write(f"control plane: micromamba failed: {problem}\n")
+            problem = _failure([micromamba, "create", "-q", "-y", "-p", str(prefix), *channel, *packages])
+            if problem or not (prefix / "bin").is_dir():  # an interrupted micromamba can exit with 0
+                out.write(f"control plane: micromamba failed: {problem or 'it installed no program'}\n")
                 return None
             (prefix / ".ready").touch()
     return prefix / "bin"
+
+
+def _is_installed(prefix: Path) -> bool:
+    return (prefix / ".ready").exists() and (prefix / "bin").is_dir()
 
 
 def _failure(command: Sequence[str]) -> str:

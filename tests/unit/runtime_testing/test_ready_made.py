@@ -11,6 +11,7 @@ from controller_runtime.testing.control_plane import (
     find_helm,
     find_programs,
 )
+from controller_runtime.testing.control_plane.ready_made import conda_kubernetes
 
 SERVERS = ("kube-apiserver", "kube-controller-manager")
 ALL = ("etcd", *SERVERS, "kubectl")
@@ -94,6 +95,15 @@ def test_a_removed_installation_is_made_again(machine):
     prefix = find_programs().kubectl.resolve().parents[1]
     prefix.rename(prefix.with_name("gone"))
     assert sources() == "go conda conda conda conda"
+
+
+@pytest.mark.parametrize("left", ["", '"$5/.ready"'], ids=["empty", "marked-as-ready"])
+def test_an_installation_without_programs_is_made_again(machine, left):
+    """An interrupted micromamba exits with 0."""
+    machine(micromamba=f'/bin/mkdir -p "$5/conda-meta" {left}')
+    assert conda_kubernetes("1.34.3") is None
+    machine(micromamba=MICROMAMBA)
+    assert (conda_kubernetes("1.34.3") / "kubectl").read_text() == "conda\n"
 
 
 def test_without_go_nothing_is_installed_in_vain(machine):
