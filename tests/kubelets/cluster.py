@@ -80,7 +80,7 @@ class RealCluster(World):
 
     def shell(self, script: str) -> str:
         """Run commands as the administrator, in a folder that has `deploy` and `build/images.yaml`."""
-        path = f"{find_helm().parent}:{self.cluster.binaries}:{os.environ['PATH']}"
+        path = f"{self._folder}/bin:{self.cluster.binaries}:{os.environ['PATH']}"
         environment = {"PATH": path, "HOME": str(self._folder), "KUBECONFIG": str(self.cluster.admin_kubeconfig)}
         done = subprocess.run(
             ["sh", "-ec", script], cwd=self._folder, env=environment, capture_output=True, text=True, check=False
@@ -131,7 +131,8 @@ def open_cluster(programs: Programs, binaries: Path) -> Iterator[RealCluster]:
         folder = Path(tempfile.mkdtemp(prefix="nodewright-hosts-"))
         stack.callback(Keeper(folder, remove_folder=True).close)
         (folder / "deploy").symlink_to(CHECKOUT / "deploy")
-        find_helm()
+        (folder / "bin").mkdir()
+        (folder / "bin/helm").symlink_to(find_helm())  # the one that Go builds has another name
         images = Images(folder)  # the last step that may download
         stack.enter_context(network.private_network())
         keeper = Keeper(folder, remove_folder=False)

@@ -155,7 +155,9 @@ class World:
         return done.stdout
 
     def _sight(self) -> str:
-        seen = self.cluster.kubectl("get", "nodes,nodewrights,jobs,pods", "-A", "-o", "wide")
+        served = self.cluster.kubectl("get", "crds", "-o", "name")  # none after a failed installation
+        kinds = "nodes,nodewrights,jobs,pods" if "nodewrights" in served else "nodes,jobs,pods"
+        seen = self.cluster.kubectl("get", kinds, "-A", "-o", "wide")
         events = self.cluster.kubectl("get", "events", "-A", "--sort-by=.lastTimestamp").splitlines()[-25:]
         logs = [host.log_tail() for host in self.hosts]
         return "\n".join([seen, *events, *logs])
