@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 import yaml
 
 from tests.kubelets.cluster import RealCluster, reboot_package
@@ -9,6 +10,7 @@ from tests.kubelets.images import CHECKOUT
 from tests.kubelets.observer import observe
 
 
+@pytest.mark.timeout(900)
 def test_the_readme_example_needs_no_further_setting(world: RealCluster) -> None:
     """CON-26, CON-28. A file replaces the example's kernel settings, because the hosts share the kernel."""
     world.plugin("check")
@@ -20,6 +22,6 @@ def test_the_readme_example_needs_no_further_setting(world: RealCluster) -> None
     world.cluster.kubectl("label", "node", host.name, "nvidia.com/gpu.present=true")
     with world.deployment("web", replicas=2, budget={"minAvailable": 1}), observe(world.cluster, "README") as seen:
         world.cluster.kubectl("apply", "-f", "-", stdin=yaml.safe_dump(example))
-        world.wait_complete(example["metadata"]["name"])
+        world.wait_complete(example["metadata"]["name"], within=600)  # its checks and soak take six minutes
     assert (host.read("/etc/readme"), host.boots()) == ("readme", boots + 1)
     assert seen.fewest_endpoints["web"] >= 1
