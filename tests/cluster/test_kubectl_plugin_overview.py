@@ -77,6 +77,7 @@ def test_check_passes_a_sound_installation_and_finds_each_broken_part(place):
     minor = int(json.loads(place.cluster.kubectl("version", "-o", "json"))["serverVersion"]["minor"].rstrip("+"))
     warned = ["Kubernetes", "Operator"] if minor < 34 else ["Operator"]  # the operator runs outside the cluster
     assert [name for name, each in results.items() if each["result"] != "ok"] == warned
+    assert run_plugin(place.cluster, ["check", "--warnings-as-errors"]).returncode == 0, "its probe causes no warning"
 
     kubectl = place.cluster.kubectl
     field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/serial"

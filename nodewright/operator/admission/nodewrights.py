@@ -66,10 +66,10 @@ class NodeWrightValidator:
         except (ApiError, TransportError) as error:
             what = f"DeploymentPolicy {verdict.spec.deployment_policy} could not be read: {error}; try again"
             return deny(what, code=503, reason="ServiceUnavailable")
-        if request.dry_run:  # the same dry run may contain the policy, which it does not store
-            warnings += missing
-        else:
+        if not request.dry_run:
             faults += missing
+        elif not faults:  # the same dry run may contain the policy, which it does not store
+            warnings += missing
         warnings += verdict.warnings
         if any(package.host for package in verdict.spec.packages.values()):
             from nodewright.api.host_conflicts import conflict_warnings
