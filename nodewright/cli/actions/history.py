@@ -39,7 +39,10 @@ _CHANGES: Final = tuple(
 
 async def show(session: Session, name: str, node: str | None, revision: int | None = None) -> int:
     """Print the history, or the packages of one revision."""
-    cr = known(await session.nodewright(name))
+    if (stored := await session.nodewright_or_none(name)) is None:
+        advice = 'list them with "kubectl get nodewrights", or name a node with --node'
+        raise CommandFailed(f'NodeWright "{name}" not found; {advice}')
+    cr = known(stored)
     revisions = owned_by(cr.object.metadata, await revisions_of(session, cr.object.metadata))
     if revision is not None:
         _show_packages(session.printer, name, revisions, revision)

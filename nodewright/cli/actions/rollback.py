@@ -90,6 +90,7 @@ def _target(cr: Known, revisions: list[Revision], to: int | None, nodes: Sequenc
 def _preview(session: Session, sight: Sight, after: CR, target: Revision) -> dict[str, object]:
     """Print what will run, and return it for `-o json`."""
     assert after.rollback is not None
+    assert after.spec is not None
     printer, request, written = session.printer, after.rollback.request, after.rollback.written
     steps = rollback_steps(sight, after)
     say = printer.prose if session.flags.output.is_for_people else printer.note
@@ -106,7 +107,9 @@ def _preview(session: Session, sight: Sight, after: CR, target: Revision) -> dic
         say(f"  Not undone: {limit}")
     if not target.record.good:
         printer.note(f"Warning: revision {request.target} has not completed, so it rolls out with soak and approvals")
-    held = list(what_holds(sight, after, {node for nodes in steps.values() for node in nodes}))
+    packages = (*written.packages.values(), *after.spec.packages.values())
+    drains = any(each.interrupt or each.config_interrupts for each in packages)
+    held = list(what_holds(sight, after, {node for nodes in steps.values() for node in nodes}, drains=drains))
     for text in held:
         printer.note(f"Warning: {text}")
     listed = [

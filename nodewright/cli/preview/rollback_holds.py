@@ -28,11 +28,14 @@ _PACING: Final = frozenset({Code.BUDGET_EXHAUSTED, Code.DOMAIN_BUSY, Code.BUDGET
 """While nodes keep starting, these only set the pace."""
 
 
-def what_holds(sight: Sight, cr: CR, names: Collection[str]) -> Iterator[str]:
-    """Yield each thing that would hold these nodes. `cr` has the rollback. This modifies the stores in `sight`."""
+def what_holds(sight: Sight, cr: CR, names: Collection[str], *, drains: bool = True) -> Iterator[str]:
+    """Yield each thing that would hold these nodes. `cr` has the rollback. This modifies the stores in `sight`.
+
+    Windows hold only a rollback that `drains`.
+    """
     if is_held(cr):
         yield f"{cr.name} is paused or disabled; nothing runs until you resume or enable it"
-    for text in _closed(sight, cr, names):
+    for text in _closed(sight, cr, names, drains=drains):
         yield f"{text}; to start now, set {keys.URGENT_UNTIL} with: kubectl nodewright urgent {cr.name} --for 2h"
     groups: dict[str, dict[str, Reason]] = {}
     for name, reason in _reasons(sight, cr).items():
@@ -44,14 +47,14 @@ def what_holds(sight: Sight, cr: CR, names: Collection[str]) -> Iterator[str]:
         yield f"the rollback cannot start on {shortened(nodes, 4)}: {of_group(first.text, nodes)}{release}"
 
 
-def _closed(sight: Sight, cr: CR, names: Collection[str]) -> Iterator[str]:
+def _closed(sight: Sight, cr: CR, names: Collection[str], *, drains: bool) -> Iterator[str]:
     labels = [node.metadata.labels for node in sight.stores.nodes.values() if node.name in names]
     for policy in sight.catalog.maintenance() if urgent_until(cr, sight.now) is None else ():
         if policy.calendar.admits(sight.now) or not any(map(policy.selects, labels)):
             continue
         if (freeze := policy.calendar.freeze_ahead(sight.now)) is not None:
             yield f"the rollback waits for the end of the freeze {freeze.name} of MaintenancePolicy {policy.name}"
-        else:
+        elif drains:
             yield f"nodes that are in service are drained only in a window of MaintenancePolicy {policy.name}"
 
 

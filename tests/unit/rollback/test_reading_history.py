@@ -115,6 +115,20 @@ def test_a_rollback_that_can_run_names_no_obstacle(pkg):
     assert not warnings(with_policy(failed(pkg).copied(), maxUnavailable={"count": 1}))
 
 
+@pytest.mark.parametrize(("pkg", "is_held"), [(DRAINS, True), ({}, False)])
+def test_a_closed_window_is_named_only_for_a_rollback_that_drains(pkg, is_held):
+    """RBK-3."""
+    window = {"start": rfc3339(time.time() + 7200)[11:16], "duration": "1h"}
+    held = warnings(with_policy(failed(pkg).copied(), windows=[window]))
+    assert any("window" in each for each in held) is is_held
+
+
+def test_the_history_of_a_name_that_is_no_nodewright_points_to_the_flag_for_nodes():
+    """RBK-2."""
+    done = installed().copied().run("history a")
+    assert (done.code, "--node" in done.err) == (1, True)
+
+
 @pytest.mark.parametrize("change", ["version", "config"])
 def test_the_command_names_everything_that_will_hold_the_rollback(change):
     """RBK-3: neither the pause nor the freeze hides the other reasons."""
