@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from nodewright.api import keys
 from nodewright.api.status import Status
-from nodewright.cli._overview import inspections, rollouts
+from nodewright.cli._overview import budgets, inspections, rollouts
 from nodewright.cli._overview.item import PLUGIN, Group, Item
 from nodewright.cli._overview.screen import print_screen
 from nodewright.cli.cluster.found import Known, OnNode, is_ignored, known
@@ -18,8 +18,10 @@ from nodewright.cli.explain.policies import StoredPolicy, read_policies
 from nodewright.cli.explain.status import _explained
 from nodewright.cli.flags import Output
 from nodewright.cli.progress.watch import STALLED, View
+from nodewright.engine.constraints.windows import urgent_until
 from nodewright.model.objects import Node
 from nodewright.model.reason import Code
+from nodewright.model.snapshot import CR
 
 
 async def show(session: Session) -> int:
@@ -33,6 +35,8 @@ async def show(session: Session) -> int:
         items += _items(await shown_in_effect(session, cr), view, found, nodes, policies)
         if found and (names := [each.node for each in found.held if each.is_due]):
             due = (cr.name, names)
+    urgent = [cr.name for cr in crs if urgent_until(CR(cr.object.metadata, cr.spec), time.time())]
+    items = list(budgets.with_blocked_urgent_work(items, urgent, nodes, policies))
     if absent := await leaderless(session, *due, time.time()):
         items.insert(0, Item(Group.NEEDS_YOU, "", NO_OPERATOR, absent, command=f"{PLUGIN} check"))
     groups = {group: [each for each in items if each.group is group] for group in Group}

@@ -20,7 +20,7 @@ from nodewright.model.node_history import NodeChange, changes_of
 from nodewright.model.node_state import Malformed
 from nodewright.model.objects import Node
 from nodewright.model.times import rfc3339
-from nodewright.words import counted
+from nodewright.words import counted, shortened
 
 _COLUMNS: Final = (
     *map(Column, ("NAME", "NODE", "PACKAGE", "WANTED", "INSTALLED", "IN-FORCE", "SINCE", "INSPECTED", "REASON")),
@@ -62,7 +62,8 @@ async def show(session: Session, name: str | None, *, outdated: bool, as_csv: bo
     for cr in map(known, stored):
         withdrawn, selected = _withdrawn(cr, await shown_in_effect(session, cr)), list(filter(cr.selects, nodes))
         rows = [row for node in selected for row in _rows(cr, node, withdrawn, now)]
-        notes += _limits(cr, rows, len(selected), len(nodes))
+        others = sorted({each.name for each in nodes} - {each.name for each in selected})
+        notes += _limits(cr, rows, others, len(nodes))
         for row in (each for each in rows if not (outdated and each.in_force)):
             _add(table, row, now)
     if as_csv:
@@ -75,12 +76,13 @@ async def show(session: Session, name: str | None, *, outdated: bool, as_csv: bo
     return int(outdated and bool(table.rows))
 
 
-def _limits(cr: Known, rows: Sequence[_Row], selected: int, total: int) -> Iterator[str]:
-    """Say what the rows cannot show."""
-    if not selected:
+def _limits(cr: Known, rows: Sequence[_Row], others: Sequence[str], total: int) -> Iterator[str]:
+    """Say what the rows cannot show. `others` are the nodes that the NodeWright does not select."""
+    if len(others) == total:
         yield f"NodeWright {cr.name} selects no node"
-    elif selected < total:
-        yield f"{cr.name}: {counted(total - selected, 'node')} not selected, of {total} in the cluster"
+    elif others:
+        count = counted(len(others), "node")
+        yield f"{cr.name}: {count} not selected, of {total} in the cluster: {shortened(others, 3)}"
     unseen = [each for each in rows if each.in_force and each.wanted and each.inspected is None]
     if never := {each.node for each in unseen if cr.spec.packages[each.package].drift_detection is None}:
         yield f"{cr.name}: {counted(len(never), 'node')} never inspected; add driftDetection to notice a lost change"

@@ -22,12 +22,12 @@ from nodewright.api.selectors import LabelSelector
 from nodewright.cli.actions._reboot_now import FIRST, FIRST_NAME, closures, is_only_waiting, urgent_seconds
 from nodewright.cli.actions.reboot_manifest import LABEL, LAST, NAME, by_labels, by_names, manifest
 from nodewright.cli.cluster._order import ahead_of, unfinished_ahead
-from nodewright.cli.cluster._pauses import holds
+from nodewright.cli.cluster._pauses import holds, is_paused_with_all
 from nodewright.cli.cluster.changes import SHOWN, ask, of_annotation
 from nodewright.cli.cluster.found import chosen, is_ignored, known
 from nodewright.cli.cluster.revisions import author
 from nodewright.cli.cluster.session import FIELD_MANAGER, TIMEOUT, Session
-from nodewright.cli.explain.policies import read_policies
+from nodewright.cli.explain.policies import _used_up, read_policies
 from nodewright.cli.failure import CommandFailed
 from nodewright.cli.flags import DryRun, Output
 from nodewright.cli.progress import watch
@@ -93,6 +93,9 @@ async def reboot(
         await _join(session, running, request, crs, yes=yes)
         return await _follow(session, running, (), show)
     await _show(session, request, crs)
+    for meta in (each.metadata for each in spent if not _is_spent(each)):
+        earlier = meta.annotations.get(keys.CHANGE_CAUSE, "no cause is recorded")
+        session.printer.note(f"This replaces NodeWright {meta.name}, which has not begun ({earlier})")
     if not yes:
         limit = budget.get("count") or f"{budget['percent']}%"
         ask(f"Drain and reboot {counted(len(nodes), 'node')}{' now' * now}, {limit} at a time?")
@@ -200,9 +203,11 @@ async def _show(session: Session, request: _Request, crs: Sequence[NodeWrightObj
         else:
             holds = ", and holds later NodeWrights there meanwhile" * (request.priority < LAST)
             note(f"Warning: the reboot of {names} waits because of {closure}{holds}; to reboot anyway, add --now")
-    for policy, status in policies:
-        if status is not None and status.room == 0 and any(policy.selects(it.metadata.labels) for it in nodes):
-            note(f"Warning: the budget of MaintenancePolicy {policy.name} is used up, so nodes in service must wait")
+    for each in policies:
+        if (used_up := _used_up(each)) and any(each.policy.selects(it.metadata.labels) for it in nodes):
+            note(f"Warning: {used_up}, so nodes in service must wait")
+    if any(is_paused_with_all(cr.metadata) for cr in crs) and all(cr.metadata.name != request.name for cr in crs):
+        note('Warning: "pause --all" is in effect, but it does not pause this reboot')
 
 
 def _print(session: Session, body: Mapping[str, Any], suffix: str = "") -> None:

@@ -51,6 +51,14 @@ class StoredPolicy(NamedTuple):
         }
 
 
+def _used_up(stored: StoredPolicy) -> str:
+    """Say that the policy's budget is used up, and by which nodes. Return "" if it has room."""
+    if stored.status is None or stored.status.room != 0:
+        return ""
+    nodes = "".join(f" ({each.message})" for each in stored.status.conditions if each.type == "Exhausted")
+    return f"the budget of MaintenancePolicy {stored.policy.name} is used up{nodes}"
+
+
 async def read_policies(session: Session) -> list[StoredPolicy]:
     """List the MaintenancePolicies. The list is empty if their CRD is not installed."""
     found = []

@@ -68,3 +68,15 @@ async def test_resume_all_names_what_stays_stalled_or_disabled(cluster):
     await cluster.wait(MINUTE)
     notes = (await plugin(cluster, "resume --all")).err
     assert ("security-updates stays stalled" in notes, "enable sysctls" in notes) == (True, True)
+
+
+@story(3)
+async def test_reboot_now_says_that_it_goes_ahead_of_a_pause_of_everything(cluster):
+    """DAY-1, CLI-25"""
+    await cluster.running(UPDATES)
+    await plugin(cluster, "pause security-updates")
+    assert "pause --all" not in (await plugin(cluster, "reboot n000 --now --dry-run")).err
+    await plugin(cluster, "resume security-updates")
+    await plugin(cluster, "pause --all")
+    done = await plugin(cluster, "reboot n000 --now")
+    assert (done.code, '"pause --all" is in effect' in done.err.partition("[y/N]")[0]) == (0, True)

@@ -170,3 +170,31 @@ async def test_an_ignored_node_that_lacks_an_update_is_in_the_overview(cluster):
     await cluster.until("Sun 01:00")
     assert await cluster.outdated("security-updates") == cluster.nodes[:1]
     assert await overview(cluster) == {"paused": {"security-updates": "Ignored"}}
+
+
+@story(3)
+async def test_an_urgent_reboot_needs_a_person_if_no_rollout_frees_its_budget(cluster):
+    """CLI-24, DAY-1"""
+    await cluster.running(FLEET, UPDATES)
+    await cluster.nodes[0].stop()
+    await cluster.wait(2 * MINUTE)
+    first = await plugin(cluster, "reboot n001 --now --reason 'ticket 1' --timeout 1m")
+    assert "fleet is used up (unavailable: n000)" in first.err.partition("[y/N]")[0]
+    second = await plugin(cluster, "reboot n001 --now --timeout 1m")
+    assert "replaces NodeWright reboot, which has not begun (kubectl nodewright reboot --now: ticket 1)" in second.err
+    (item,) = (await plugin(cluster, "overview -o json")).json["needsYou"]
+    assert (item["nodes"], "unavailable: n000" in item["message"]) == (["n001"], True)
+    await plugin(cluster, "urgent reboot --cancel")
+    assert "needsYou" not in await overview(cluster), "other work waits an hour for the node to return"
+
+
+@story(3, start="Sat 22:00")
+async def test_an_urgent_reboot_needs_no_person_while_a_rollout_uses_its_budget(cluster):
+    """CLI-24, DAY-1"""
+    await cluster.running(FLEET, UPDATES)
+    cluster.publish_kernel()
+    await cluster.reach(lambda: cluster.out)
+    other = next(each for each in cluster.nodes if each not in cluster.out)
+    await plugin(cluster, f"reboot {other.name} --now --timeout 5s")
+    found = await overview(cluster)
+    assert (found["next"]["reboot"], "needsYou" in found) == ("BudgetExhausted", False)

@@ -130,6 +130,7 @@ def test_nodes_that_are_never_inspected_or_not_selected_are_counted():
         world.node(name, labels={"pool": pool}, nodeState_demo=state_text(entry()))
     notes = world.run("inventory --outdated").err
     assert ("1 node never inspected" in notes, "2 nodes not selected" in notes) == (True, True)
+    assert "3 in the cluster: b, c" in notes
     assert "No selected node is outdated" not in notes
 
 
