@@ -20,7 +20,7 @@ spec:
     tuning: # for a package with its own image, see `nodewright init --image`
       version: 1.0.0 # an edit needs no new version
       uninstall: {enabled: true} # deleting the NodeWright undoes the change
-      revertAfter: 10m # a node that this cuts off undoes it by itself
+      revertAfter: 10m # a node that becomes unreachable undoes the change
       driftDetection: {interval: 24h, mode: Repair} # restore it where it is lost
       # Each setting takes effect and survives a reboot. Remove one, and the original returns.
       # There are also osPackages, files, lines, kernelModules, sysfs, kernelArguments, units and scripts.

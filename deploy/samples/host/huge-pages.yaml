@@ -21,7 +21,7 @@ spec:
       uninstall: {enabled: true} # deleting the NodeWright undoes the change
       interrupt: {type: reboot}
       interruptPolicy: IfNeeded # no drain where this is already in effect
-      revertAfter: 10m # a node that this cuts off undoes it by itself
+      revertAfter: 10m # a node that becomes unreachable undoes the change
       driftDetection: {interval: 24h, mode: Repair} # restore it where it is lost
       host:
         kernelArguments:

@@ -18,7 +18,7 @@ spec:
     registry-mirror:
       version: 1.0.0
       uninstall: {enabled: true} # deleting the NodeWright undoes the change
-      revertAfter: 10m # a node that this cuts off undoes it by itself
+      revertAfter: 10m # a node that becomes unreachable undoes the change
       driftDetection: {interval: 24h, mode: Repair} # restore it where it is lost
       host:
         files:

@@ -32,9 +32,10 @@ async def maintenance_policies(target: Installation) -> Result | None:
             return Result(Verdict.FAILED, message, _edit(names[0]))
     for policy in policies:
         if not any(policy in group for group in groups):
-            return Result(Verdict.WARNING, f"{policy.name} selects no node", _edit(policy.name))
+            advice = "delete the policy if the cluster has no such nodes, or correct its nodeSelector:"
+            return Result(Verdict.WARNING, f"{policy.name} selects no node", _edit(policy.name, advice))
     return Result(Verdict.OK, f"valid and in effect: {', '.join(each.name for each in policies)}")
 
 
-def _edit(name: str) -> Fix:
-    return Fix("correct the policy:", f"kubectl edit maintenancepolicy {name}")
+def _edit(name: str, advice: str = "correct the policy:") -> Fix:
+    return Fix(advice, f"kubectl edit maintenancepolicy {name}")

@@ -124,7 +124,7 @@ def _halted(situation: Situation, review: Review) -> Reason:
         text = f"the rollout is halted: more unhealthy nodes were removed than maxFailed ({tolerated}) allows"
     if review.record.series:
         text += ", five of them among ten consecutive nodes"
-    elif health is not None and health.max_failed_percent:
+    elif review.record.tolerance:
         text += f", plus the {review.record.tolerance} earned by maxFailedPercent"
     if review.record.provisional:
         release = "the nodes in progress pass their checks (no action is needed yet)"

@@ -22,7 +22,8 @@ def wait_warnings(
         if held := sum(node.metadata.annotations.get(keys.status_key(other.name)) != "complete" for node in shared):
             message = (
                 f"puts it behind NodeWright {other.name} (priority {other.spec.priority}), which is {state} and holds "
-                f"{counted(held, 'node')}; a lower number goes first, and then holds {other.name} wherever it fails"
+                f"{counted(held, 'node')}; with a lower number it runs first, "
+                f"but blocks {other.name} on nodes where it fails"
             )
             yield Fault("spec.priority", spec.priority, message)
 
