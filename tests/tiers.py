@@ -15,8 +15,8 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
-from concurrent.futures import CancelledError, ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from xml.etree import ElementTree
@@ -31,12 +31,12 @@ _LOWEST_PRIORITY = ("sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null;
 
 @dataclass(frozen=True)
 class Step:
-    """Lanes of sessions that run concurrently. The step ends when all have ended."""
+    """Lanes of sessions that run concurrently. The step ends when all but `background` have ended."""
 
     sessions: tuple[str, ...]
     """Run in order, with their output in sight."""
     background: str | None = None
-    """Runs at the lowest priority, so it must not depend on the real clock."""
+    """Runs beside later steps too, at the lowest priority, so it must not depend on the real clock."""
     beside: tuple[str, ...] = ()
     """Run in order. They mostly wait for a cluster, and `sessions` leave half of the cores to them."""
 
@@ -45,12 +45,9 @@ _TEST = Step(("lint", "types", "unit", "promises", "simulation-short"), beside=(
 TIERS = {
     "test": (_TEST,),
     "test-all": (
-        _TEST,
-        # The simulation runs in virtual time, and takes the CPU that the waiting clusters leave.
-        Step(
-            ("contract", "cluster-slow", "chart-slow", "cluster-embedded", "cluster-oldest", "faults"),
-            background="simulation-long",
-        ),
+        # The simulation runs in virtual time, and takes the CPU that the other suites leave.
+        replace(_TEST, background="simulation-long"),
+        Step(("contract", "cluster-slow", "chart-slow", "cluster-embedded", "cluster-oldest", "faults")),
         Step(("unit-slow", "lowest", "other-pythons", "agent-oldest", "release", "workflows", "shellcheck")),
         Step(("package-managers",)),
     ),
@@ -133,7 +130,7 @@ def run_tier(tier: str, steps: Sequence[Step], reports: Path, command: Callable[
     shutil.rmtree(reports, ignore_errors=True)
     reports.mkdir(parents=True)
     began = time.monotonic()
-    results = [result for step in steps for result in _run_step(step, _Runner(reports, command))]
+    results = _run_steps(steps, _Runner(reports, command))
     print(f"\n{summary(tier, results, time.monotonic() - began)}", flush=True)
     return int(any(each.code != 0 for each in results))
 
@@ -175,25 +172,36 @@ class _Runner:
                     os.killpg(group, signal.SIGINT)
 
 
-def _run_step(step: Step, runner: _Runner) -> list[Result]:
+def _run_steps(steps: Sequence[Step], runner: _Runner) -> list[Result]:
+    results, behind = [], {}
+    with ThreadPoolExecutor(1) as first, ThreadPoolExecutor(1) as second, ThreadPoolExecutor(1) as third:
+        try:
+            for step in steps:
+                if step.background is not None:
+                    behind[step.background] = third.submit(runner.run_logged, step.background, _LOWEST_PRIORITY)
+                shown = [first.submit(runner.run, each, env=_environment(step)) for each in step.sessions]
+                logged = {each: second.submit(runner.run_logged, each) for each in step.beside}
+                results += [each.result() for each in shown]
+                results += _awaited(logged, runner)
+            return [*results, *_awaited(behind, runner)]
+        finally:
+            runner.stop()
+
+
+def _environment(step: Step) -> dict[str, str]:
     env = dict(os.environ)
     if step.beside:
         half = (os.cpu_count() or 1) // 2
         env.setdefault("PYTEST_XDIST_AUTO_NUM_WORKERS", str(half if half > 1 else 0))  # 0: in pytest's own process
-    with ThreadPoolExecutor(1) as first, ThreadPoolExecutor(1) as second, ThreadPoolExecutor(1) as third:
-        try:
-            shown = [first.submit(runner.run, each, env=env) for each in step.sessions]
-            logged = {each: second.submit(runner.run_logged, each) for each in step.beside}
-            if step.background is not None:
-                logged[step.background] = third.submit(runner.run_logged, step.background, _LOWEST_PRIORITY)
-            results = [each.result() for each in shown]
-            for session, future in logged.items():
-                print(f"Waiting for {session}, whose output is in {runner.log(session)}", flush=True)
-                results.append(future.result())
-                print(runner.log(session).read_text("utf-8", errors="replace"), flush=True)
-            return results
-        finally:
-            runner.stop()
+    return env
+
+
+def _awaited(logged: Mapping[str, Future[Result]], runner: _Runner) -> Iterator[Result]:
+    """Wait for each session, and print its log."""
+    for session, future in logged.items():
+        print(f"Waiting for {session}, whose output is in {runner.log(session)}", flush=True)
+        yield future.result()
+        print(runner.log(session).read_text("utf-8", errors="replace"), flush=True)
 
 
 def main() -> int:

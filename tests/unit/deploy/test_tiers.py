@@ -54,6 +54,13 @@ def test_a_failed_suite_fails_the_tier_and_the_others_still_run(run, step):
     assert lines[-1].startswith("make test: FAILED (bad)")
 
 
+def test_a_later_step_does_not_wait_for_a_session_in_the_background(tmp_path):
+    waits = f"for each in $(seq 600); do test -e {tmp_path}/ran && exit; sleep 0.1; done; exit 1"
+    scripts = {"long": waits, "later": f"touch {tmp_path}/ran"}
+    steps = [Step((), background="long"), Step(("later",))]
+    assert run_tier("test", steps, tmp_path / "reports", lambda name: ["sh", "-c", scripts[name]]) == 0
+
+
 def test_a_single_skipped_test_is_listed_and_the_tier_passes(run):
     code, lines = run(Step(("unit",)), unit=(0, PASSED + skipped("no chromium")))
     assert (code, lines[-2]) == (0, "1 skipped: no chromium")
