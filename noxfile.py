@@ -219,7 +219,7 @@ def unit_slow(session: nox.Session) -> None:
     _pytest(session, [*_UNIT, "tests/promises"], *_SPREAD, "-m", "slow or hypothesis")
 
 
-@nox.session(venv_backend="venv", reuse_venv=True)
+@nox.session(venv_backend="venv")
 def lowest(session: nox.Session) -> None:
     """The tests of `unit` with the lowest version that pyproject.toml allows of each dependency."""
     allowed = tomllib.loads(Path("pyproject.toml").read_text("utf-8"))["project"]["dependencies"]
@@ -230,7 +230,7 @@ def lowest(session: nox.Session) -> None:
     _pytest(session, ["tests/unit"], *_SPREAD, "-m", "not slow", **_FEW_EXAMPLES)
 
 
-@nox.session(name="other-pythons", python=["3.12", "3.13"], venv_backend="venv", reuse_venv=True)
+@nox.session(name="other-pythons", python=["3.12", "3.13"], venv_backend="venv")
 def other_pythons(session: nox.Session) -> None:
     """The tests of `unit` on the other Pythons that are installed; the others are skipped."""
     session.install("--quiet", "--require-hashes", "-r", "requirements/dev.txt")
