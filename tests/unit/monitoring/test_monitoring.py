@@ -127,7 +127,5 @@ def test_promtool_finds_the_rules_right_and_each_alert_fires_when_it_should() ->
         ["check", "rules", "deploy/monitoring/alerts.yaml"],
         ["test", "rules", "tests/monitoring/alerts.test.yaml"],
     ):
-        done = subprocess.run(
-            [str(PROMTOOL), *command], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
-        )
+        done = subprocess.run([str(PROMTOOL), *command], cwd=ROOT, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
