@@ -119,6 +119,8 @@ def test_the_seeds_that_found_a_bug_stay_sound():
         "24139",
         "24233",
         "31117",
+        "70117",
+        "70172",
         "edits/31003",
         "--tell",
     )
