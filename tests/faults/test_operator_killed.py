@@ -2,10 +2,13 @@
 
 import asyncio
 
+import pytest
+
 from tests.faults.conftest import OpenWorld
 from tests.faults.world import SCALE, package, scaled
 
 
+@pytest.mark.timeout(1800)  # above its own wait, which a busy machine stretches
 async def test_a_rollout_with_failing_packages_survives_kill_9_every_few_seconds(worlds: OpenWorld) -> None:
     """LIF-2, B05, B25: some attempts fail and are retried, some stages fail for good, and the operator dies between any
     two writes.

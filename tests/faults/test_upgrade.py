@@ -63,11 +63,13 @@ async def test_a_new_operator_finishes_the_rollout_of_an_old_one_and_repeats_not
 
         await asyncio.to_thread(start_old, world, old_source)
         await world.until_led(by=OLD)
-        world.rules("node=node-003,package=drivers,stage=apply:hang", "node=node-004,package=base,stage=config:hang")
+        world.rules("node=node-002,stage=post-interrupt:hang")  # or the reboot below may pass during a slow install
         await world.apply(PACKAGES, interruptionBudget={"count": 3})
         await world.until(lambda: world.completed_nodes() >= 1, "the rollout has begun", within=180)
         await asyncio.to_thread(install, world.plane)
         await world.start_operator(NEW, wait=False)
+        world.rules("node=node-003,package=drivers,stage=apply:hang", "node=node-004,package=base,stage=config:hang")
+        world.kubelets.let_end(CR)
         await world.until(lambda: is_at("node-005", "drivers|2.1.0", "interrupt"), "a reboot begins", within=180)
         await asyncio.to_thread(getattr(world.processes, how), OLD)
         assert is_at("node-003", "drivers|2.1.0", "apply")

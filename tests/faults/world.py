@@ -15,6 +15,7 @@ import os
 import random
 import socket
 import time
+import traceback
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -407,7 +408,12 @@ async def open_world(programs: Programs, nodes: Sequence[str]) -> AsyncIterator[
                 async with _running(kubelets.run(), journal.run(), world.touch_nodes()):
                     await kubelets.wait_ready()
                     await world.add_nodes(*nodes)
-                    yield world
+                    try:
+                        yield world
+                    except asyncio.CancelledError:  # on a busy machine, the test's timeout comes before a wait's
+                        traceback.print_exc()
+                        print(world.describe())
+                        raise
         finally:
             await asyncio.to_thread(plane.stop)
 
