@@ -17,6 +17,7 @@ from nodewright.engine.status import status
 from nodewright.engine.steps import batches, evaluate
 from nodewright.model.node_plan import JobDelete
 from nodewright.model.node_state import Stage
+from nodewright.operator.caches.own_statuses import OwnStatuses
 from nodewright.operator.writes import node_patch, status_writer
 from nodewright.operator.writes.job_writes import JobWrites
 from nodewright.operator.writes.node_sequence import NodeSequence
@@ -125,8 +126,12 @@ _BUGS: dict[str, Bug] = {
     "forgotten-dead": together(returns(Tombstones, "refuses", False), replaced(Store, "observe", _observes_the_dead)),
     # Traps 5, 6: what a list does not hold any more is gone.
     "no-relist-difference": wrapped(Store, "replace", _keeps_everything),
-    # Trap 35, B160: every answer goes into the store at once.
-    "own-writes-unseen": replaced(Store, "observe", lambda self, raw: self._decoder.decode(raw)),
+    # Trap 35, B160: every answer goes into the store at once. The status has two further defences.
+    "own-writes-unseen": together(
+        replaced(Store, "observe", lambda self, raw: self._decoder.decode(raw)),
+        wrapped(status_writer, "_body", lambda real, source, patch, version=None: real(source, patch)),
+        replaced(OwnStatuses, "of", lambda self, cr: cr.status),
+    ),
     # ROL-10, B11: a member between two of its stages keeps its slot.
     "waiting-not-counted": slot_is_free(lambda node: not node.unfinished),
     # Trap 33: whoever writes asks first whether it still leads.
