@@ -32,6 +32,7 @@ _SEEDS = int(os.environ.get("NODEWRIGHT_SIMULATION_SEEDS", "500"))
 _CORES = os.cpu_count() or 1
 _SPREAD = ["-n", "auto", "--dist", "worksteal"]
 _UNIT = ["tests/unit", "tests/browser"]
+_HISTORIES = "tests/simulation/test_simulation.py"
 _FEW_EXAMPLES = {"NODEWRIGHT_FEW_EXAMPLES": "1"}
 # Several control planes share the machine: Go collects garbage less often, and each server takes half of the cores.
 _SHARED_CORES = {"GOGC": "300", "GOMAXPROCS": str(max(_CORES // 2, 1))}
@@ -176,11 +177,21 @@ def chart(session: nox.Session) -> None:
 # --- what `make test-all` adds
 
 
-@nox.session(name="simulation-long")
-def simulation_long(session: nox.Session) -> None:
-    """A sample of the tables and seeds, or share K of all with NODEWRIGHT_SHARD=K/N; and the planted bugs."""
+def _slow_simulation(session: nox.Session, path: str, *options: str) -> None:
     patience = "--timeout=7200"  # in the background of `make test-all`, it gets little of the CPU
-    _pytest(session, ["tests/simulation"], *_SPREAD, patience, "-m", "slow", NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
+    _pytest(session, [path], *_SPREAD, patience, "-m", "slow", *options, NODEWRIGHT_SIMULATION_SEEDS=str(_SEEDS))
+
+
+@nox.session(name="histories-long")
+def histories_long(session: nox.Session) -> None:
+    """A sample of the tables and seeds, or share K of all with NODEWRIGHT_SHARD=K/N; and the planted bugs."""
+    _slow_simulation(session, _HISTORIES)
+
+
+@nox.session(name="stories-long")
+def stories_long(session: nox.Session) -> None:
+    """The simulation's stories of the recipes that are marked `slow`."""
+    _slow_simulation(session, "tests/simulation", f"--ignore={_HISTORIES}")
 
 
 @nox.session
@@ -327,6 +338,12 @@ def cluster_control_plane(session: nox.Session) -> None:
 def simulation_short(session: nox.Session) -> None:
     """The whole operator in virtual time: the regressions, and a sample of each kind of history."""
     _pytest(session, ["tests/simulation"], *_SPREAD, "-m", "not slow")
+
+
+@nox.session(name="simulation-long")
+def simulation_long(session: nox.Session) -> None:
+    """`histories-long` and `stories-long`."""
+    _slow_simulation(session, "tests/simulation")
 
 
 @nox.session

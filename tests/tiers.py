@@ -54,8 +54,8 @@ TIERS = {
     "test-rest": (_REST,),
     "test-all": (
         # The simulation runs in virtual time, and takes the CPU that the other suites leave.
-        replace(_TEST, background="simulation-long"),
-        _REST,
+        replace(_TEST, background="histories-long"),
+        replace(_REST, background="stories-long"),
         Step(("contract", "cluster-slow", "chart-slow", "cluster-embedded", "cluster-oldest", "faults")),
         Step(("unit-slow", "lowest", "other-pythons", "agent-oldest", "release", "workflows", "shellcheck")),
         Step(("package-managers",)),

@@ -14,7 +14,7 @@ permissions:
 jobs:
   make:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 300
     # Debian and root: the agent's tests need chroot, and .ci/run installs promtool and chromium with apt.
     container:
       image: golang:1.26-bookworm

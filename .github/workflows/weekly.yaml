@@ -13,7 +13,7 @@ jobs:
         shard: [1/8, 2/8, 3/8, 4/8, 5/8, 6/8, 7/8, 8/8]
     uses: ./.github/workflows/session.yaml
     with:
-      session: simulation-long
+      session: histories-long
       shard: ${{ matrix.shard }}
   oldest-kubernetes:
     uses: ./.github/workflows/session.yaml

@@ -37,7 +37,7 @@ def table():
         for nodes in (12, 40, 200)[2 * (fault == "locks up") :]:
             for turn in TURNS:
                 is_quick = (fault, nodes, turn) == ("panics", 40, "first rollout")
-                yield pytest.param(fault, nodes, turn, marks=() if is_quick else (slow, pytest.mark.timeout(1800)))
+                yield pytest.param(fault, nodes, turn, marks=() if is_quick else slow)
 
 
 @pytest.mark.parametrize(("fault", "nodes", "turn"), list(table()))
@@ -58,7 +58,6 @@ async def test_a_bad_kernel_reaches_few_nodes(cluster, fault, nodes, turn):
 
 
 @slow
-@pytest.mark.timeout(1800)
 @story(200, start="Sat 22:00", is_long=True)
 async def test_a_good_kernel_reaches_200_nodes_in_one_window(cluster):
     began = cluster.now
