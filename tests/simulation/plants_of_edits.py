@@ -51,7 +51,7 @@ PLANTS = {
     ),
     "other-jobs-ignored": _plant(13, "beside: ", returns(gate, "_other_jobs", None)),
     "config-change-skips-nodes": _plant(
-        0,
+        5,
         "content: .* reads complete",
         together(returns(config_changes, "_keys", ()), returns(package_configmaps, "has_landed", True)),
     ),
