@@ -136,6 +136,11 @@ def test_a_change_that_loses_its_pick_around_its_reboot_still_ends_as_a_whole_ca
     assert_sound("protected/rebooting/forced-sync", "protected/post-interrupt/revert-selector", "--tell")
 
 
+def test_a_soaking_node_whose_inspection_is_erased_is_inspected_again():
+    """UNA-12, GUA-7."""
+    assert_sound("slow-start/soaking/forced-sync", "slow-start/soaking/revert-replace-package", "--tell")
+
+
 @pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
 def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
     """SAF-5, JOB-10."""

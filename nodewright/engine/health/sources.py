@@ -46,6 +46,8 @@ class Sources:
         if node.pick.interrupted and len(self._facts) == 1:
             return PASSES  # it has no witness, and the update can reach no other node
         if finding.report is None:
+            if not finding.verify and node.inspected is not None and not node.inspected.undecided:
+                self.inspections[node.name] = self._context.now  # an edit has erased the finding that asked for it
             return _AWAITED
         if _reads(finding, state):
             return PASSES
