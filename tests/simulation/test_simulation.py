@@ -141,6 +141,11 @@ def test_a_soaking_node_whose_inspection_is_erased_is_inspected_again():
     assert_sound("slow-start/soaking/forced-sync", "slow-start/soaking/revert-replace-package", "--tell")
 
 
+def test_a_rejected_nodewright_inherits_no_watch_from_a_deleted_one_of_its_name():
+    """DAY-3."""
+    assert_sound("back-config/config/forced-sync", "--tell")
+
+
 @pytest.mark.parametrize("cell", ["plain/rebooting/edit-image", "guarded/rebooting/revert-image"])
 def test_an_edit_of_the_image_during_a_reboot_costs_no_second_one(cell):
     """SAF-5, JOB-10."""

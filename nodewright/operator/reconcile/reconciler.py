@@ -111,6 +111,7 @@ class Reconciler:
         self._hooks = hooks
         self._tracer = tracer or trace.NoOpTracer()
         self._intervals: dict[str, float] = {}
+        self._uids: dict[str, str] = {}
         self._pods = pods
         self._competition = competition or Competition(stores, lambda name, after=0.0, trigger="": None)
         self._shares: dict[str, frozenset[str]] = {}
@@ -202,6 +203,9 @@ class Reconciler:
         self._pods.devices.follow(cr.name, cr)
         if plan.drains is not None:
             self._pods.want_nodes(cr.name, plan.drains, cr.spec.drain_config if cr.spec is not None else None)
+        elif self._uids.get(cr.name) != cr.meta.uid:  # any watches belong to a deleted NodeWright of this name
+            self._pods.want_nodes(cr.name, frozenset())
+        self._uids[cr.name] = cr.meta.uid
         if not plan.is_partial:
             self._pods.lists.want(cr.name, plan.deferrals.listed)
         self._shares[cr.name] = frozenset(keys.label_value(node) for node in plan.shares)
@@ -227,6 +231,7 @@ class Reconciler:
         self._stores.statuses.forget(name)
         self._intervals.pop(name, None)
         self._shares.pop(name, None)
+        self._uids.pop(name, None)
         self._pods.forget(name)
         if self._hooks is not None:
             self._hooks.forget(name)
